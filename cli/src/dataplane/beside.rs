@@ -6,6 +6,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use tokio::net::TcpSocket;
 use tokio::sync::{Notify, watch};
@@ -14,6 +15,9 @@ use torii_dns::{DnsServer, DnsSources, Names, Suffix};
 use torii_redirect::{Beat, Heard, name_servers};
 
 use super::names::follow;
+
+/// Pause between two looks whether Envoy takes connections already.
+const SOON: Duration = Duration::from_millis(5);
 
 /// Services of a proxy for its neighbours.
 #[derive(Debug)]
@@ -47,32 +51,32 @@ impl Beside {
     /// Starts it.
     pub(crate) fn start(offer: Offer) -> Self {
         let mut tasks = JoinSet::new();
-        let servers = watch::Sender::new(name_servers());
-        let answers = offer.server.is_some();
-        let (mut answered, mut following) = (None, None);
-        if let Some(server) = offer.server {
-            let (known, names) = watch::channel(None);
-            answered = Some(names.clone());
-            if offer.outbound.is_some() {
-                tasks.spawn(compare_with_rules(names.clone()));
-            }
-            following = Some(tasks.spawn(follow(offer.names, known, offer.news)));
-            tasks.spawn(server.serve(DnsSources {
-                names,
-                servers: servers.subscribe(),
-                suffix: offer.suffix,
-                leads,
-            }));
-        }
         let beat = Beat::new().inspect_err(|error| {
             tracing::warn!(%error, "this machine's rules cannot be told that the proxy lives");
         });
         let presence = Arc::new(Presence {
             beat: Mutex::new(beat.ok()),
-            servers,
-            answers,
+            servers: watch::Sender::new(name_servers()),
+            answers: offer.server.is_some(),
             outbound: offer.outbound,
         });
+        let (mut answered, mut following) = (None, None);
+        if let Some(server) = offer.server {
+            let (known, of_envoy) = watch::channel(None);
+            let (answers, names) = watch::channel(None);
+            answered = Some(names.clone());
+            if offer.outbound.is_some() {
+                tasks.spawn(compare_with_rules(names.clone()));
+            }
+            following = Some(tasks.spawn(follow(offer.names, known, offer.news)));
+            tasks.spawn(presence.clone().answer(of_envoy, answers));
+            tasks.spawn(server.serve(DnsSources {
+                names,
+                servers: presence.servers.subscribe(),
+                suffix: offer.suffix,
+                leads,
+            }));
+        }
         tasks.spawn(presence.clone().keep());
         Self {
             presence,
@@ -134,6 +138,34 @@ impl Presence {
             }
             tokio::time::sleep(Beat::EVERY).await;
         }
+    }
+
+    /// Has names answered as Envoy knows them, from the moment on at which applications get to what they stand for.
+    async fn answer(
+        self: Arc<Self>,
+        mut known: KnownNames,
+        answered: watch::Sender<Option<Arc<Names>>>,
+    ) {
+        while known.changed().await.is_ok() {
+            let names = known.borrow_and_update().clone();
+            if answered.borrow().is_none() {
+                self.open().await;
+            }
+            answered.send_replace(names);
+        }
+    }
+
+    /// Waits for Envoy to take connections, and tells the rules at once: until then they refuse what goes to a name. Its listeners come one after the
+    /// other within moments; one that does not come is no reason to answer nothing.
+    async fn open(&self) {
+        let Some(port) = self.outbound else { return };
+        let opened = async {
+            while !is_listened_on(port) {
+                tokio::time::sleep(SOON).await;
+            }
+        };
+        let _ = tokio::time::timeout(Beat::EVERY, opened).await;
+        self.tell();
     }
 
     /// `None`: it has left.
@@ -229,9 +261,31 @@ fn is_listened_on(port: u16) -> bool {
 #[cfg(test)]
 mod tests {
     use std::net::TcpListener;
-    use std::time::Duration;
 
     use super::*;
+
+    #[tokio::test]
+    async fn names_are_answered_when_applications_get_to_them() {
+        let envoy = TcpListener::bind("0.0.0.0:0").unwrap();
+        let port = envoy.local_addr().unwrap().port();
+        drop(envoy);
+        let presence = Arc::new(Presence {
+            beat: Mutex::new(None),
+            servers: watch::Sender::new(Vec::new()),
+            answers: true,
+            outbound: Some(port),
+        });
+        let (known, of_envoy) = watch::channel(None);
+        let (answers, mut names) = watch::channel(None);
+        let answering = tokio::spawn(presence.answer(of_envoy, answers));
+        known.send_replace(Some(Arc::default()));
+        tokio::task::yield_now().await;
+        assert!(names.borrow().is_none(), "nobody takes connections yet");
+        let _envoy = TcpListener::bind(("0.0.0.0", port)).unwrap();
+        names.changed().await.unwrap();
+        drop(known);
+        answering.await.unwrap();
+    }
 
     #[tokio::test]
     async fn nobody_asks_envoy_for_names_once_the_proxy_leaves() {
