@@ -37,10 +37,7 @@ pub fn check(redirection: &Redirection, machine: &LocalMachine) -> Vec<Concern> 
                 .to_owned(),
         );
     }
-    let spared = &redirection.spared.inbound_ports;
-    let is_led = |port: &u16| !spared.iter().any(|ports| ports.contains(*port));
-    let session = machine.session.filter(is_led);
-    if let Some(port) = session.filter(|_| redirection.inbound.is_some()) {
+    if let [port] = *led(redirection, machine.session.into_iter()) {
         obstacle(format!(
             "you came by ssh to port {port}, which would be led to the proxy, and could not come again: spare it with \
              --exclude-inbound-ports {port}"
@@ -95,6 +92,14 @@ pub fn check(redirection: &Redirection, machine: &LocalMachine) -> Vec<Concern> 
              application somebody asks for: it has to let that one in (`ufw allow {port}/tcp`)"
         ));
     }
+    let published = led(redirection, machine.published.iter().copied());
+    if !published.is_empty() {
+        let ports = listed(&published).replace(' ', "");
+        advice(format!(
+            "what comes from outside to port {ports} is for containers, and does not reach them past the proxy: spare it with \
+             --exclude-inbound-ports {ports}"
+        ));
+    }
     let others = others(redirection, machine);
     if !others.is_empty() {
         let ports = listed(&others).replace(' ', "");
@@ -116,17 +121,21 @@ pub fn check(redirection: &Redirection, machine: &LocalMachine) -> Vec<Concern> 
 /// Ports of other programs that the proxy's user runs, such as gateways, which would be led to the proxy. Its own for what comes from outside it
 /// does not open.
 fn others(redirection: &Redirection, machine: &LocalMachine) -> Vec<PortSpan> {
+    let listeners = machine.listeners.iter();
+    let others = listeners.filter(|(user, _)| *user == redirection.proxy);
+    led(redirection, others.map(|(_, port)| *port))
+}
+
+/// Those of these ports from which everybody who comes from outside would be led to the proxy.
+fn led(redirection: &Redirection, ports: impl Iterator<Item = u16>) -> Vec<PortSpan> {
     let Some(inbound) = redirection.inbound else {
         return Vec::new();
     };
-    let own = [inbound, redirection.outbound, redirection.dns].map(PortSpan::one);
-    let left = own.iter().chain(&redirection.spared.inbound_ports);
-    let left: Vec<_> = left.collect();
-    let listeners = machine.listeners.iter();
-    let others = listeners.filter(|(user, port)| {
-        *user == redirection.proxy && !left.iter().any(|span| span.contains(*port))
-    });
-    others.map(|(_, port)| PortSpan::one(*port)).collect()
+    let own = [inbound, redirection.outbound, redirection.dns];
+    let spared = &redirection.spared.inbound_ports;
+    let led = ports
+        .filter(|port| !own.contains(port) && !spared.iter().any(|ports| ports.contains(*port)));
+    led.map(PortSpan::one).collect()
 }
 
 /// Others that have addresses where those of names are, or would not lead them to the proxy.

@@ -22,6 +22,8 @@ pub struct LocalMachine {
     pub resolved: bool,
     /// Whether a firewall drops what comes in to a port that it does not know.
     pub firewall: bool,
+    /// Ports that the machine leads on to containers.
+    pub published: Vec<u16>,
     /// Port of the ssh session that this process belongs to.
     pub session: Option<u16>,
     /// Ports at which somebody takes connections from outside, each behind the id of his user.
@@ -74,6 +76,7 @@ impl LocalMachine {
         Self {
             kuma: are_kumas(&rules),
             firewall: drop_strangers(&rules),
+            published: published(&rules),
             session: session(),
             listeners: ["/proc/net/tcp", "/proc/net/tcp6"]
                 .map(|table| listeners(&read(table)))
@@ -305,6 +308,16 @@ fn drop_strangers(rules: &str) -> bool {
     })
 }
 
+/// `-A DOCKER ! -i docker0 -p tcp -m tcp --dport 8080 -j DNAT --to-destination 172.17.0.2:80`
+fn published(rules: &str) -> Vec<u16> {
+    let port = |rule: &str| {
+        let (_, behind) = rule.split_once("-p tcp ")?.1.split_once("--dport ")?;
+        let port = behind.split_whitespace().next()?.parse().ok()?;
+        rule.contains("-j DNAT").then_some(port)
+    };
+    rules.lines().filter_map(port).collect()
+}
+
 /// Looks for the session in this process and those above it: `sudo` takes the variable from the programs that it runs.
 fn session() -> Option<u16> {
     let mut process = "self".to_owned();
@@ -466,6 +479,14 @@ mod tests {
         ] {
             assert_eq!(drop_strangers(&rules), closed, "{rules}");
         }
+    }
+
+    #[test]
+    fn ports_of_containers_are_those_that_are_led_on() {
+        let rules = "*nat\n-A PREROUTING -m addrtype --dst-type LOCAL -j DOCKER\n-A DOCKER ! -i docker0 -p tcp -m tcp --dport 8080 -j DNAT \
+                     --to-destination 172.17.0.2:80\n-A DOCKER ! -i docker0 -p udp -m udp --dport 53 -j DNAT --to-destination 172.17.0.3:53\n\
+                     -A INPUT -p tcp -m tcp --dport 22 -j ACCEPT\n";
+        assert_eq!(published(rules), [8080]);
     }
 
     #[test]

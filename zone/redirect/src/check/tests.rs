@@ -230,3 +230,18 @@ fn ports_of_other_proxies_are_named() {
     usual.inbound = None;
     assert_eq!(check(&usual, &shared), []);
 }
+
+#[test]
+fn ports_of_containers_are_named() {
+    let host = LocalMachine {
+        published: vec![8080, 8443],
+        ..machine()
+    };
+    let mut usual = redirection();
+    usual.spared.inbound_ports.push(8443.into());
+    let (obstacle, advice) = concern(&usual, &host);
+    assert!(
+        !obstacle && advice.ends_with("--exclude-inbound-ports 8080"),
+        "{advice}"
+    );
+}
