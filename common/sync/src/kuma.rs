@@ -58,6 +58,8 @@ pub mod feature {
     pub const ZONE_PING_HEALTH: &str = "zone-ping-health";
     /// Header and node: names carry a hash.
     pub const HASH_SUFFIX: &str = "hash-suffix";
+    /// Node: the zone takes policies of other zones. Kuma's does from 2.9.
+    pub const PRODUCER_POLICY_FLOW: &str = "producer-policy-flow";
     /// Node: the zone knows zone tokens.
     pub const ZONE_TOKEN: &str = "zone-token";
     /// Node: the peer is Torii and wants plain names.

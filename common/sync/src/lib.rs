@@ -2,7 +2,7 @@
 //!
 //! [`sender`] and [`receiver`] are machines: an event goes in, actions come out; they know no socket, clock or store.
 //! [`guard`] decides whether a zone follows what a global says, [`scope`] which resource concerns whom and how it looks
-//! on the wire, [`kuma`] turns both into Kuma's messages, [`pump`] drives a machine over a tonic stream. Servers,
+//! on the wire, [`services`] what zones of Kuma have to know of these, [`kuma`] turns both into Kuma's messages, [`pump`] drives a machine over a tonic stream. Servers,
 //! clients and stores are not here.
 
 pub mod guard;
@@ -13,6 +13,7 @@ pub mod pump;
 pub mod receiver;
 pub mod scope;
 pub mod sender;
+pub mod services;
 pub mod version;
 
 pub use key::WireKey;

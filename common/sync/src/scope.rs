@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use prost::Message as _;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::format::any::{set_created, to_kuma_resource};
@@ -43,8 +45,10 @@ pub enum Variant {
     Torii,
     /// Torii up to 0.1.0 of November 2026: the same, but a zone verifies tokens with private keys.
     ToriiWithKeys,
-    /// Kuma from 2.6: names with a hash.
+    /// Kuma from 2.9: names with a hash.
     Hashed,
+    /// Kuma 2.6 to 2.8: the same, and every policy says whom it is for.
+    HashedTargeted,
     /// Kuma up to 2.5: plain names.
     Plain,
 }
@@ -53,6 +57,10 @@ impl Variant {
     /// Whether the peer is Torii, of whatever age.
     pub fn is_torii(self) -> bool {
         matches!(self, Self::Torii | Self::ToriiWithKeys)
+    }
+
+    pub(crate) fn hashes_names(self) -> bool {
+        matches!(self, Self::Hashed | Self::HashedTargeted)
     }
 }
 
@@ -91,11 +99,12 @@ impl SyncScope {
         let origin = resource.label(label::ORIGIN);
         match self {
             Self::ToZone { variant, .. } => {
-                sync.consumed_by_zone
+                let is_for_zones = sync.consumed_by_zone
                     && sync.provided_by_global
                     && origin.is_none_or(|origin| origin == GLOBAL)
                     && allowed_in_zones(resource, *variant)
-                    || is_forwarded(resource)
+                    || is_forwarded(resource);
+                is_for_zones && is_readable(resource, *variant)
             }
             Self::ToGlobal { .. } => {
                 sync.consumed_by_global
@@ -216,7 +225,7 @@ impl SyncScope {
         }
         // Zones choose the names of what they have alike, and each has to have room for those of all others.
         let forwarded = matches!(self, Self::ToZone { .. }) && is_forwarded(resource);
-        if !forwarded && (self.variant() != Variant::Hashed || !hashes(resource)) {
+        if !forwarded && (!self.variant().hashes_names() || !hashes(resource)) {
             return resource.key.name.clone();
         }
         let namespace = resource.label(label::NAMESPACE);
@@ -283,8 +292,40 @@ fn hashes(resource: &Resource) -> bool {
     descriptor(&resource.key).is_some_and(|descriptor| descriptor.hashed)
 }
 
+/// Whether zones of this age know what a newer policy says. Kuma up to 2.8 takes none that leaves out whom it is for, and
+/// no hostnames for services of several zones (kds §2.2).
+fn is_readable(resource: &Resource, variant: Variant) -> bool {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Spec {
+        target_ref: Option<IgnoredAny>,
+        selector: Option<Selector>,
+    }
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Selector {
+        mesh_multi_zone_service: Option<IgnoredAny>,
+    }
+
+    if !matches!(variant, Variant::HashedTargeted | Variant::Plain) {
+        return true;
+    }
+    let kind = registry::by_name(resource.key.kind.as_str());
+    let Some(kind) = kind.filter(|kind| kind.descriptor.is_carried()) else {
+        return true;
+    };
+    let Ok(spec) = serde_json::from_slice::<Spec>(&resource.spec) else {
+        return true;
+    };
+    if kind.is_carried_policy() {
+        return spec.target_ref.is_some();
+    }
+    let selector = spec.selector;
+    selector.is_none_or(|selector| selector.mesh_multi_zone_service.is_none())
+}
+
 /// The allow-list of system kinds (kds §4.9, §10.2 P10): a cluster's identity, whom to trust as the cluster, whose each
-/// virtual address is, public keys of zone tokens, and which of those are revoked: ingresses and egresses have some.
+/// virtual address is, public keys of zone tokens, and which of those are revoked: ingresses and egresses have some, and zones check them.
 fn allowed_in_zones(resource: &Resource, variant: Variant) -> bool {
     match resource.key.kind.as_str() {
         "Config" => match resource.key.name.as_str() {
@@ -293,8 +334,7 @@ fn allowed_in_zones(resource: &Resource, variant: Variant) -> bool {
             name => name == CLUSTER_ID,
         },
         "GlobalSecret" => {
-            let revoked = resource.key.name == ZONE_REVOCATIONS;
-            zone_key_name(&resource.key).is_some() || revoked && variant.is_torii()
+            zone_key_name(&resource.key).is_some() || resource.key.name == ZONE_REVOCATIONS
         }
         // A key that would sign in another mesh: no zone verifies anything with it here.
         "Secret" if resource.key.name.starts_with(MESH_SIGNING_KEY) => {

@@ -3,6 +3,9 @@
 #[path = "../../resource/tests/cost/mod.rs"]
 mod cost;
 
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
 use prost::Message;
 use prost_types::Any;
 
@@ -15,7 +18,11 @@ use torii_proto::envoy::service::discovery::v3::{
 };
 use torii_proto::kuma::mesh::v1alpha1::{KumaResource, kuma_resource};
 use torii_resource::format::any::WRAPPER_TYPE_URL;
+use torii_resource::{KindName, ResourceKey, Stamp, TextMap};
+use torii_sync::WireKey;
+use torii_sync::guard::{Guard, GuardMemory};
 use torii_sync::kuma::{KdsPeer, incoming, sender_event};
+use torii_sync::receiver::{Incoming, Item, Receiver, ReceiverConfig, ReceiverEvent};
 
 use cost::{Bounds, Shape};
 
@@ -184,6 +191,47 @@ fn responses_cost_what_they_are_long() {
     BOUNDS.hold("responses", RESPONSES, |bytes| {
         let response = DeltaDiscoveryResponse::decode(bytes.as_slice()).unwrap();
         std::hint::black_box(incoming(response));
+        0
+    });
+}
+
+fn stored(number: usize) -> torii_resource::Resource {
+    torii_resource::Resource {
+        key: ResourceKey::new("Dataplane", "default", &number.to_string()),
+        labels: TextMap::default(),
+        spec: Bytes::new(),
+        created: Stamp::default(),
+        modified: Stamp::default(),
+    }
+}
+
+/// A resource that is removed from so many costs as much as one that is removed from a few.
+#[test]
+fn a_change_costs_nothing_for_what_stays() {
+    let shape: Shape<Vec<u8>> = ("removals one by one", |length| vec![0; length]);
+    BOUNDS.hold("a receiver", &[shape], |input| {
+        let kind = KindName::new("Dataplane");
+        let key = |number: usize| WireKey::new("default", &format!("{number:07}"));
+        let resource = |number: usize| Item::Good(key(number), Box::new(stored(number)));
+        let response = |items: Vec<Item>, removed: Vec<WireKey>| {
+            ReceiverEvent::Response(Incoming {
+                type_name: kind.clone(),
+                nonce: "1".to_owned(),
+                mark: "c/1/4".parse().ok(),
+                items,
+                removed,
+            })
+        };
+        let many = input.len() / 32;
+        let mut receiver = Receiver::new(ReceiverConfig {
+            types: vec![kind.clone()],
+            held: BTreeMap::new(),
+            guard: Guard::new(GuardMemory::default()),
+        });
+        receiver.handle(response((0..many).map(resource).collect(), Vec::new()));
+        for number in 0..many {
+            std::hint::black_box(receiver.handle(response(Vec::new(), vec![key(number)])));
+        }
         0
     });
 }

@@ -133,7 +133,7 @@ async fn follow(notes: &Notes<'_>, peer: &KdsPeer, feed: mpsc::Sender<SenderEven
     let load = |view: &View| {
         let portion = Portion::of(notes.zone, variant, view);
         let mut loaded = zones.encoder.loaded(variant, &cluster_id, view);
-        portion.limit_sets(&mut loaded);
+        portion.fit_sets(&mut loaded);
         (portion, SenderEvent::Loaded(loaded))
     };
     let (mut portion, mut next) = load(&view);
@@ -186,7 +186,7 @@ async fn follow(notes: &Notes<'_>, peer: &KdsPeer, feed: mpsc::Sender<SenderEven
             Some(StoreEvent::Batch(batch)) => {
                 notes.timing.read(batch.revision);
                 let mut changed = zones.encoder.changed(variant, &cluster_id, &batch);
-                portion.limit_changes(&mut changed);
+                portion.fit_changes(&batch, &mut changed);
                 pace.pass(changed).map(SenderEvent::Changed)
             }
             Some(StoreEvent::Snapshot(view)) => {

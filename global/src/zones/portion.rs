@@ -1,8 +1,10 @@
 //! Portion of one zone, taken from what is encoded once for all of them. PURE.
 
+use torii_resource::KindName;
 use torii_store::{Batch, View};
-use torii_sync::scope::Variant;
+use torii_sync::scope::{Changes, Variant};
 use torii_sync::sender::{Loaded, PeerChanges};
+use torii_sync::services::{SERVICE_INSIGHT, Services};
 
 use super::neighbours::Neighbours;
 use super::withheld::Withheld;
@@ -13,6 +15,8 @@ pub(super) struct Portion {
     variant: Variant,
     neighbours: Neighbours,
     withheld: Withheld,
+    /// For zones of Kuma only.
+    services: Option<Services>,
 }
 
 impl Portion {
@@ -22,6 +26,7 @@ impl Portion {
             variant,
             neighbours: Neighbours::of(zone, view),
             withheld: Withheld::of(zone, variant, view),
+            services: (!variant.is_torii()).then(|| Services::of(variant, view.iter())),
         }
     }
 
@@ -31,19 +36,31 @@ impl Portion {
         self.neighbours.are_others_after(batch) || self.withheld.follow(self.variant, batch, view)
     }
 
-    /// Leaves out of complete sets what the zone does not get.
-    pub(super) fn limit_sets(&self, loaded: &mut Loaded) {
+    /// Leaves out of complete sets what the zone does not get, and adds what is made for it.
+    pub(super) fn fit_sets(&self, loaded: &mut Loaded) {
         self.neighbours.limit_sets(loaded);
         for (kind, entries) in &mut loaded.types {
             self.withheld.limit(kind, entries);
         }
+        if let Some(services) = &self.services {
+            let kind = KindName::new(SERVICE_INSIGHT);
+            loaded.types.insert(kind, services.entries());
+        }
     }
 
-    /// Leaves out of a batch what the zone does not get.
-    pub(super) fn limit_changes(&self, changed: &mut PeerChanges) {
+    /// The same for a batch, which [`follow`](Self::follow) has seen.
+    pub(super) fn fit_changes(&mut self, batch: &Batch, changed: &mut PeerChanges) {
         self.neighbours.limit_changes(changed);
         for (kind, changes) in &mut changed.types {
             self.withheld.limit(kind, &mut changes.upserts);
+        }
+        if let Some(services) = &mut self.services {
+            let changes = batch.changes.iter();
+            let news = services
+                .follow(changes.map(|change| (change.before.as_deref(), change.after.as_deref())));
+            if news != Changes::default() {
+                changed.types.insert(KindName::new(SERVICE_INSIGHT), news);
+            }
         }
     }
 }

@@ -100,6 +100,8 @@ pub struct KdsPeer {
     pub parts: bool,
     /// Whether it takes names with a hash.
     pub hash_suffix: bool,
+    /// Whether it takes policies of other zones.
+    pub producer_policies: bool,
     /// Whether it verifies tokens of data planes with public keys.
     pub public_keys: bool,
     /// The newest mark that it has stored, if it says one.
@@ -141,6 +143,7 @@ impl KdsPeer {
             torii: features.contains(&feature::TORII_PLAIN_NAMES),
             parts: features.contains(&feature::TORII_PARTS),
             hash_suffix: features.contains(&feature::HASH_SUFFIX),
+            producer_policies: features.contains(&feature::PRODUCER_POLICY_FLOW),
             public_keys: features.contains(&feature::TORII_PUBLIC_KEYS),
             mark: field(MARK).parse().ok(),
             blank: field(BLANK) == "true",
@@ -163,7 +166,8 @@ impl KdsPeer {
         match (self.torii, self.hash_suffix) {
             (true, _) if self.public_keys => Variant::Torii,
             (true, _) => Variant::ToriiWithKeys,
-            (false, true) => Variant::Hashed,
+            (false, true) if self.producer_policies => Variant::Hashed,
+            (false, true) => Variant::HashedTargeted,
             (false, false) => Variant::Plain,
         }
     }

@@ -53,6 +53,7 @@ fn a_subscription_has_the_full_node_and_everything_else_its_id() {
             parts: true,
             blank: true,
             hash_suffix: true,
+            producer_policies: false,
             public_keys: true,
             mark: Some(Mark {
                 cluster_id: "c".to_owned(),
@@ -150,7 +151,12 @@ fn features_decide_how_resources_look() {
     };
     assert_eq!(peer(true, true, true).variant(), Variant::Torii);
     assert_eq!(peer(true, true, false).variant(), Variant::ToriiWithKeys);
-    assert_eq!(peer(false, true, true).variant(), Variant::Hashed);
+    assert_eq!(peer(false, true, true).variant(), Variant::HashedTargeted);
+    let late = KdsPeer {
+        producer_policies: true,
+        ..peer(false, true, false)
+    };
+    assert_eq!(late.variant(), Variant::Hashed);
     assert_eq!(peer(false, false, false).variant(), Variant::Plain);
 }
 

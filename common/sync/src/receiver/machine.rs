@@ -284,7 +284,9 @@ impl Receiver {
                 .look_at(set, &type_name, known.len(), removed, brought);
             self.awaited.remove(&type_name);
         }
-        known.retain(|key| !change.removals.contains(key));
+        for key in &change.removals {
+            known.remove(key);
+        }
         known.extend(change.upserts.keys().cloned());
         self.note_refused(&type_name, &change, &refused);
 

@@ -60,10 +60,12 @@ fn a_key_with_an_odd_name_leaves_as_a_public_one_or_not_at_all() {
 }
 
 #[test]
-fn zones_of_torii_know_which_zone_tokens_are_revoked() {
+fn every_zone_knows_which_zone_tokens_are_revoked() {
     let revoked = resource("GlobalSecret", "", "zone-token-revocations", &[]);
-    assert!(TORII.entry(&revoked).is_some());
-    assert!(KUMA.entry(&revoked).is_none());
+    for scope in [TORII, KUMA, OLD] {
+        let sent = scope.entry(&revoked).unwrap();
+        assert_eq!(&*sent.key.name, revoked.key.name.as_str());
+    }
 }
 
 #[test]
@@ -90,4 +92,26 @@ fn private_zone_keys_leave_as_public_ones_or_not_at_all() {
         None,
         "a key that cannot be converted stays"
     );
+}
+
+#[test]
+fn zones_of_early_kuma_get_no_newer_policy_that_they_cannot_read() {
+    let early = to_zone(Variant::HashedTargeted);
+    let policy = |kind: &str, spec: &'static str| {
+        let mut policy = resource(kind, "default", "p", &[]);
+        policy.spec = spec.as_bytes().into();
+        policy
+    };
+    let hostnames = r#"{"template":"t","selector":{"meshMultiZoneService":{}}}"#;
+    for resource in [
+        policy("MeshTimeout", r#"{"to":[]}"#),
+        policy("HostnameGenerator", hostnames),
+    ] {
+        assert!(KUMA.entry(&resource).is_some(), "{resource:?}");
+        assert!(early.entry(&resource).is_none(), "{resource:?}");
+        assert!(OLD.entry(&resource).is_none(), "{resource:?}");
+    }
+    let aimed = policy("MeshTimeout", r#"{"targetRef":{"kind":"Mesh"}}"#);
+    let hashed = KUMA.entry(&aimed).unwrap();
+    assert_eq!(early.entry(&aimed).unwrap().key, hashed.key);
 }
