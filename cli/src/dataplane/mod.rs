@@ -41,6 +41,6 @@ pub(crate) use folder::{ProxyFolder, SocketFolder};
 pub(crate) use localize::{Sockets, localize};
 pub(crate) use readiness::{ReadinessPort, readiness_address};
 pub(crate) use resource::{ProxyType, StartingProxy, read, read_beside};
-pub(crate) use supervise::{Departure, Signals, supervise};
+pub(crate) use supervise::{Departure, supervise};
 pub(crate) use template::{render, variable};
 pub(crate) use uplink::Uplink;

@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use torii_runtime::StopSignals;
 
 use crate::process::Child;
 
@@ -14,42 +14,6 @@ use super::drain::{Drain, DrainStep};
 use super::{Beside, DataplaneError, Uplink};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// Time in which signals are one wish: `timeout` sends one to the process and one to its group.
-const ONE_WISH: Duration = Duration::from_millis(500);
-
-/// Wishes that we end: SIGTERM or SIGINT.
-#[derive(Debug)]
-pub(crate) struct Signals {
-    terminate: Signal,
-    interrupt: Signal,
-    /// Time of the last wish.
-    heard: Option<Instant>,
-}
-
-impl Signals {
-    /// Listens from now on: without it the signals would end the process at once.
-    pub(crate) fn listen() -> Result<Self, DataplaneError> {
-        Ok(Self {
-            terminate: signal(SignalKind::terminate()).map_err(DataplaneError::Run)?,
-            interrupt: signal(SignalKind::interrupt()).map_err(DataplaneError::Run)?,
-            heard: None,
-        })
-    }
-
-    /// The next one, by name. Cancel-safe.
-    pub(crate) async fn next(&mut self) -> &'static str {
-        loop {
-            let name = tokio::select! {
-                _ = self.terminate.recv() => "SIGTERM",
-                _ = self.interrupt.recv() => "SIGINT",
-            };
-            if self.heard.is_none_or(|before| before.elapsed() >= ONE_WISH) {
-                self.heard = Some(Instant::now());
-                return name;
-            }
-        }
-    }
-}
 
 /// Parts of a proxy that take part in its shutdown, with the time limits.
 #[derive(Debug)]
@@ -76,7 +40,7 @@ pub(crate) struct Departure {
 pub(crate) async fn supervise(
     command: Command,
     departure: &Departure,
-    signals: &mut Signals,
+    signals: &mut StopSignals,
 ) -> Result<u8, DataplaneError> {
     let mut envoy = Child::spawn(command).await.map_err(DataplaneError::Run)?;
     tracing::info!(pid = envoy.id(), "Envoy is started");
@@ -178,7 +142,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_exit_code_is_the_childs() {
-        let mut signals = Signals::listen().unwrap();
+        let mut signals = StopSignals::listen().unwrap();
         let folder = tempfile::tempdir().unwrap();
         let zone = "https://127.0.0.1:1".parse().unwrap();
         let (admin, socket) = (

@@ -19,6 +19,7 @@ pub mod refusals;
 pub mod serve;
 pub mod settings;
 pub mod shutdown;
+mod signals;
 pub mod task;
 
 pub use backoff::Backoff;
@@ -30,4 +31,5 @@ pub use ready::{Blocker, Readiness};
 pub use refusals::{Refusals, foreign};
 pub use serve::{PeerInfo, ServeOptions, serve_plain, serve_tls};
 pub use shutdown::{Shutdown, ShutdownReason};
+pub use signals::StopSignals;
 pub use task::{OnCancel, OnError, TaskRule, Tasks};

@@ -4,8 +4,9 @@ use std::fmt;
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
+
+use crate::StopSignals;
 
 /// Why the process ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,14 +101,12 @@ impl Shutdown {
     /// # Errors
     /// When the system does not let the process listen to signals.
     pub fn listen_for_signals(&self) -> io::Result<()> {
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        let mut terminate = signal(SignalKind::terminate())?;
+        let mut signals = StopSignals::listen()?;
         let shutdown = self.clone();
         tokio::spawn(async move {
             loop {
                 let name = tokio::select! {
-                    _ = interrupt.recv() => "SIGINT",
-                    _ = terminate.recv() => "SIGTERM",
+                    name = signals.next() => name,
                     () = shutdown.forced.cancelled() => return,
                 };
                 if shutdown.is_stopping() {

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use clap::Args;
+use torii_runtime::StopSignals;
 
-use crate::dataplane::Signals;
 use crate::error::{Exit, Failure};
 use crate::output::error::tell;
 use crate::output::progress::Progress;
@@ -63,7 +63,9 @@ impl Story {
 
 impl Demo {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let mut signals = Signals::listen()?;
+        let signals = StopSignals::listen();
+        let mut signals = signals
+            .map_err(|error| Failure::Other(format!("cannot listen to signals: {error}")))?;
         let story = Story(Arc::new(Mutex::new(Progress::new(terminal))));
         // Dropping the future in its middle drops the site, and with it every process.
         let outcome = tokio::select! {

@@ -10,12 +10,13 @@ use http::Uri;
 use jiff::Timestamp;
 use torii_auth::token;
 use torii_dns::{DnsServer, Suffix};
+use torii_runtime::StopSignals;
 
 use crate::client::Wire;
 use crate::context::HiddenText;
 use crate::dataplane::{
     AccessLogs, Admin, ApplicationProbe, Beside, DataplaneError, Departure, EnvoyOptions, Fetch,
-    Offer, ProxyFolder, ProxyRequest, ProxyType, ReadinessPort, Signals, SocketFolder, Sockets,
+    Offer, ProxyFolder, ProxyRequest, ProxyType, ReadinessPort, SocketFolder, Sockets,
     StartingProxy, Uplink, fetch, find_envoy, localize, read_beside, readiness_address, supervise,
     variable, version,
 };
@@ -231,7 +232,7 @@ impl Run {
         // Envoy does not do it, and each of its connections is a file.
         torii_runtime::files::raise_limit();
         torii_runtime::core_dumps::forbid();
-        let mut signals = Signals::listen()?;
+        let mut signals = StopSignals::listen().map_err(DataplaneError::Run)?;
         let prepared = tokio::select! {
             prepared = self.prepare() => prepared?,
             name = signals.next() => {
