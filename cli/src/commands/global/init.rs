@@ -77,6 +77,9 @@ impl Init {
         for node in &self.nodes {
             print(&self.out.join(&node.name).display().to_string())?;
         }
+        if let Some(warning) = idle(self.nodes.len()) {
+            error::warn(&warning, terminal);
+        }
         let note = format!("context {name} in {} is current", path.display());
         error::note(&note, terminal);
         Ok(Exit::Success)
@@ -88,6 +91,22 @@ impl Init {
             ..ConnectionFlags::default()
         };
         flags.path()
+    }
+}
+
+/// A sentence about a number of nodes of which one is of no use: a majority has to be there.
+fn idle(nodes: usize) -> Option<String> {
+    match nodes {
+        2 => Some(
+            "with two nodes nothing can be written when either is away: have three, or one"
+                .to_owned(),
+        ),
+        even if even > 2 && even.is_multiple_of(2) => Some(format!(
+            "{even} nodes go on when {} of them are away, and so do {}: have one more, or one less",
+            (even - 1) / 2,
+            even - 1
+        )),
+        _ => None,
     }
 }
 
@@ -158,6 +177,17 @@ mod tests {
         one.and(other).unwrap();
         let file = ContextFile::load(&folder.path().join("context.yaml")).unwrap();
         assert_eq!(Vec::from_iter(file.contexts.keys()), ["one", "other"]);
+    }
+
+    #[test]
+    fn a_node_that_makes_nothing_safer_is_told() {
+        assert_eq!([1, 3, 5].map(idle), [None, None, None]);
+        assert!(idle(2).unwrap().contains("either is away"));
+        let four = idle(4).unwrap();
+        assert!(
+            four.contains("1 of them") && four.contains("so do 3"),
+            "{four}"
+        );
     }
 
     #[test]
