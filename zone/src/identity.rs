@@ -9,13 +9,14 @@ use rustls::ServerConfig;
 
 use torii_api::change::create_secret;
 use torii_api::issued::Token;
+use torii_auth::KeyRing;
 use torii_auth::authority::{self, AuthorityError};
-use torii_auth::keys::{Family, KeyError, SigningKey};
+use torii_auth::keys::{Family, KeyError, Role, SigningKey};
 use torii_auth::tls::{self, ClientAuth, TlsError, fingerprint, write_private};
-use torii_auth::token::{IssueError, TEN_YEARS, UserClaims, issue};
-use torii_resource::ResourceKey;
+use torii_auth::token::{IssueError, TEN_YEARS, UserClaims, issue, verify_user};
 use torii_resource::kinds::GlobalSecret;
-use torii_store::{Error as StoreError, Proposal, Store};
+use torii_resource::{Kind as _, Resource, ResourceKey};
+use torii_store::{Change, Error as StoreError, Expect, Proposal, Store, View};
 
 use crate::config::ZoneConfig;
 use crate::tunnel::TunnelIdentity;
@@ -125,7 +126,7 @@ pub(crate) fn certificates(
 }
 
 /// The operator's way in: at first start the zone's own user signing key and an admin token are made; later the token
-/// is the one of then. `None`: the operator has taken the token's file away.
+/// is the one of then. `None`: the operator has taken the token's file away, or changed the keys, and has a newer token.
 pub(crate) async fn operator(
     config: &ZoneConfig,
     ca_pem: &str,
@@ -133,8 +134,7 @@ pub(crate) async fn operator(
     now: Timestamp,
 ) -> Result<Option<ZoneOperator>, IdentityError> {
     let path = config.data_dir.join(ADMIN_TOKEN_FILE);
-    let key = Family::User.signing_key(FIRST);
-    if store.view().get(&key).is_none() {
+    if users_keys(&store.view()).next().is_none() {
         let signing = tokio::task::block_in_place(SigningKey::generate)?;
         let token = issue(&UserClaims::admin(), &signing, FIRST, now, TEN_YEARS)?;
         // The file first: without the key in the store, the next start makes both again.
@@ -144,8 +144,12 @@ pub(crate) async fn operator(
         })?;
         let admin_token = ResourceKey::of::<GlobalSecret>("", ADMIN_TOKEN);
         let mut changes = vec![
-            create_secret(key, &signing.to_pem()?),
-            create_secret(admin_token, &token),
+            create_secret(Family::User.signing_key(FIRST), &signing.to_pem()?),
+            // One that is there is of a key that is not.
+            Change {
+                expect: Expect::Any,
+                ..create_secret(admin_token, &token)
+            },
         ];
         changes.extend(Token::of_admin(&token, "").map(|token| token.recorded()));
         let proposal = Proposal {
@@ -155,7 +159,9 @@ pub(crate) async fn operator(
         };
         store.propose(proposal).await?;
     }
+    let view = store.view();
     let token = fs::read_to_string(&path).ok();
+    let token = token.filter(|token| is_newest(&view, token.trim(), now));
     Ok(token.map(|token| ZoneOperator {
         zone: config.name.clone(),
         address: config.address,
@@ -163,4 +169,70 @@ pub(crate) async fn operator(
         ca_pem: ca_pem.to_owned(),
         token: token.trim().to_owned(),
     }))
+}
+
+/// Keys that sign tokens of users.
+fn users_keys(view: &View) -> impl Iterator<Item = &Resource> {
+    let secrets = view.list(GlobalSecret::DESCRIPTOR.name).map(|one| &**one);
+    secrets.filter(|secret| {
+        let of = Family::of_resource(&secret.key);
+        matches!(of, Some((Family::User, Role::Signing(_))))
+    })
+}
+
+/// Whether the token of the first start is good, and nobody can have a newer one because of another key.
+fn is_newest(view: &View, token: &str, now: Timestamp) -> bool {
+    let secrets = view.list(GlobalSecret::DESCRIPTOR.name);
+    let keys = KeyRing::from_resources(secrets.map(|one| &**one));
+    let newest = keys.signing_key(&Family::User);
+    newest.is_ok_and(|(serial, _)| serial == FIRST) && verify_user(token, &keys, now).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use torii_api::change::remove;
+    use torii_runtime::clock;
+    use torii_store::StoreConfig;
+
+    use super::*;
+    use crate::config::ZoneFlags;
+
+    /// As `torii tokens rotate user` and what it advises do it.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_zone_whose_users_have_another_key_starts_and_leaves_their_tokens_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let flags = ZoneFlags {
+            name: Some("east".to_owned()),
+            data_dir: Some(folder.path().to_owned()),
+            ..ZoneFlags::default()
+        };
+        let config = flags.resolve().unwrap();
+        let store = StoreConfig::single("east", folder.path().join("store"));
+        let store = Store::open(store, None).await.unwrap();
+        let start = async || operator(&config, "", &store, clock::now()).await;
+        let first = start().await.unwrap().unwrap();
+        assert_eq!(start().await.unwrap().unwrap().token, first.token);
+
+        let commit = async |change| {
+            let proposal = Proposal {
+                changes: vec![change],
+                ..Proposal::default()
+            };
+            store.propose(proposal).await.unwrap();
+        };
+        let second = SigningKey::generate().unwrap().to_pem().unwrap();
+        commit(create_secret(Family::User.signing_key(2), &second)).await;
+        assert!(start().await.unwrap().is_none(), "there is a newer token");
+        let old = store.view().get(&Family::User.signing_key(FIRST)).cloned();
+        commit(remove(&old.unwrap())).await;
+        assert!(start().await.unwrap().is_none());
+        let view = store.view();
+        assert_eq!(
+            users_keys(&view).count(),
+            1,
+            "the old key is not made again"
+        );
+        drop(view);
+        store.shutdown().await;
+    }
 }
