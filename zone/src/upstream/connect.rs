@@ -1,11 +1,13 @@
 //! The connection to a node of the global, and the headers of every call on it (kds §1.1, §1.3).
 
+use std::io;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use http::Uri;
+use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::net::{TcpStream, UdpSocket};
@@ -13,6 +15,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
+use tower::ServiceExt as _;
 
 use torii_api::ends;
 use torii_auth::tls::{
@@ -24,6 +27,11 @@ use torii_sync::kuma::{self, BadHeader, Process};
 
 use super::Upstream;
 use crate::config::{GlobalAddress, ZoneConfig};
+
+/// Time for a connection with TLS.
+const CONNECTED: Duration = Duration::from_secs(5);
+/// The part of it in which all addresses of a name have their turn.
+const ANSWERED: Duration = Duration::from_secs(4);
 
 /// Why there is no connection.
 #[derive(Debug, thiserror::Error)]
@@ -39,7 +47,7 @@ pub(super) enum ConnectError {
         /// The file.
         path: PathBuf,
         /// Why.
-        source: std::io::Error,
+        source: io::Error,
     },
     /// The token's file.
     #[error(transparent)]
@@ -76,7 +84,7 @@ pub(super) async fn channel(
     let endpoint = Endpoint::from_shared(format!("http://{}", address.authority()))
         .map_err(failed)?
         .tcp_nodelay(true)
-        .connect_timeout(Duration::from_secs(5))
+        .connect_timeout(CONNECTED)
         // Not more often than every 20 s: Kuma counts faster ones as an attack (kds §1.1).
         .http2_keep_alive_interval(Duration::from_secs(20))
         .keep_alive_timeout(Duration::from_secs(15))
@@ -96,8 +104,8 @@ pub(super) async fn channel(
         .authority(address.authority())
         .path_and_query("/")
         .build()?;
-    let server = address.clone();
-    let connector = tower::service_fn(move |_: Uri| encrypted(server.clone(), tls.clone()));
+    let host = address.host.clone();
+    let connector = tower::service_fn(move |uri| encrypted(uri, host.clone(), tls.clone()));
     let endpoint = endpoint.origin(origin);
     endpoint
         .connect_with_connector(connector)
@@ -106,13 +114,22 @@ pub(super) async fn channel(
 }
 
 async fn encrypted(
-    address: GlobalAddress,
+    uri: Uri,
+    host: String,
     tls: TlsConnector,
-) -> std::io::Result<TokioIo<TlsStream<TcpStream>>> {
-    let name = ServerName::try_from(address.host.clone()).map_err(std::io::Error::other)?;
-    let stream = TcpStream::connect((address.host.as_str(), address.port)).await?;
-    stream.set_nodelay(true)?;
+) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
+    let name = ServerName::try_from(host).map_err(io::Error::other)?;
+    let stream = tcp(HttpConnector::new()).oneshot(uri).await;
+    let stream = stream.map_err(io::Error::other)?.into_inner();
     tls.connect(name, stream).await.map(TokioIo::new)
+}
+
+/// Connections for TLS to go over. A name may have several addresses: one that is silent must not take the time of the others.
+fn tcp<R>(mut connector: HttpConnector<R>) -> HttpConnector<R> {
+    connector.enforce_http(false);
+    connector.set_nodelay(true);
+    connector.set_connect_timeout(Some(ANSWERED));
+    connector
 }
 
 /// A call with the zone's headers. The token file is read for each, so that tokens rotate without a restart.
@@ -166,7 +183,7 @@ pub(super) async fn place(config: &ZoneConfig) -> IpAddr {
     config.address
 }
 
-async fn read(path: &std::path::Path) -> Result<String, ConnectError> {
+async fn read(path: &Path) -> Result<String, ConnectError> {
     tokio::fs::read_to_string(path)
         .await
         .map_err(|source| ConnectError::File {

@@ -1,7 +1,17 @@
 //! Globals that a zone connects to: known by their CA, or by the very certificate that it was given.
 
+use std::convert::Infallible;
+use std::future::ready;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::dns::Name;
 use jiff::Timestamp;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use tower::ServiceExt as _;
 
 use torii_auth::Authorities;
 use torii_auth::tls::{Ca, ClientAuth, TlsIdentity, server_config};
@@ -63,4 +73,30 @@ async fn a_zone_that_listens_everywhere_is_where_it_calls_from() {
     for (address, place) in [("127.0.0.5", "127.0.0.5"), ("0.0.0.0", "127.0.0.1")] {
         assert_eq!(super::place(&at(address)).await.to_string(), place);
     }
+}
+
+/// As a machine that has lost its power, or a firewall that drops what it does not like.
+#[tokio::test]
+async fn a_silent_address_keeps_no_zone_from_the_others_of_its_global() {
+    let there = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let there = there.local_addr().unwrap();
+    let silent = SocketAddr::from((Ipv4Addr::new(127, 0, 0, 2), there.port()));
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(silent).unwrap();
+    let _listener = socket.listen(1).unwrap();
+    let mut waiting = Vec::new();
+    // Nobody takes them: when there is no room for more, the kernel says nothing.
+    while let Ok(connected) = timeout(Duration::from_secs(1), TcpStream::connect(silent)).await {
+        waiting.push(connected.unwrap());
+    }
+    let resolver = tower::service_fn(move |_: Name| {
+        let addresses = [silent, there].into_iter();
+        ready(Ok::<_, Infallible>(addresses))
+    });
+    let connector = super::tcp(HttpConnector::new_with_resolver(resolver));
+    let uri = format!("http://global.example:{}", there.port());
+    let connected = timeout(super::CONNECTED, connector.oneshot(uri.parse().unwrap())).await;
+    let connected = connected.expect("it is reached in time").unwrap();
+    assert_eq!(connected.into_inner().peer_addr().unwrap(), there);
+    drop(waiting);
 }
