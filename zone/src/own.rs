@@ -10,19 +10,22 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use torii_api::change;
 use torii_auth::tls::write_private;
-use torii_names::{AddressLeases, AddressRanges};
+use torii_names::{AddressLeases, AddressRanges, Allotter};
 use torii_resource::Resource;
 use torii_resource::registry::KINDS;
 use torii_runtime::clock;
 use torii_store::backup::{Backup, Header};
-use torii_store::{Error as StoreError, FeedEvent, Proposal, Store, View};
+use torii_store::{Change, Error as StoreError, Expect, FeedEvent, Store, View};
 
 use crate::local;
 
 /// Name of the file. It holds private keys.
 const FILE: &str = "own.backup";
+/// Name of the store's mark that is there while only a part of the file is back in it.
+const PART: &str = "own/part";
 
 /// Why a zone does not get back what only it has.
 #[derive(Debug, thiserror::Error)]
@@ -57,18 +60,25 @@ pub(crate) fn is_kept_apart(resource: &Resource) -> bool {
     is_apart && !local::is_copy(resource)
 }
 
-fn own(view: &View) -> Vec<Resource> {
+/// The giver of the zone's own addresses.
+fn allotter(view: &View) -> Allotter {
     let ranges = view.get(&AddressRanges::key()).map(|one| &**one);
-    let allotter = AddressRanges::of(ranges).allotter();
-    let is_own = |resource: &&Resource| {
-        let is_kept = match AddressLeases::is_of_zone(&resource.key) {
-            true => AddressLeases::is_memory(allotter, resource),
-            false => stays_here(resource.key.kind.as_str()),
-        };
-        is_kept && !local::is_copy(resource)
+    AddressRanges::of(ranges).allotter()
+}
+
+/// Whether the file has a resource, where this one gives addresses.
+fn is_own(allotter: Allotter, resource: &Resource) -> bool {
+    let is_kept = match AddressLeases::is_of_zone(&resource.key) {
+        true => AddressLeases::is_memory(allotter, resource),
+        false => stays_here(resource.key.kind.as_str()),
     };
+    is_kept && !local::is_copy(resource)
+}
+
+fn own(view: &View) -> Vec<Resource> {
+    let of = allotter(view);
     let all = view.iter().map(Arc::as_ref);
-    all.filter(is_own).cloned().collect()
+    all.filter(|one| is_own(of, one)).cloned().collect()
 }
 
 fn read(path: &Path) -> io::Result<Vec<Resource>> {
@@ -91,14 +101,24 @@ fn write(path: &Path, view: &View, resources: Vec<Resource>) -> io::Result<()> {
 /// Gives a store that has nothing of its own what the folder's file has; whether it did: then the zone is not as new as its store.
 pub(crate) async fn restore(store: &Store, folder: &Path) -> Result<bool, OwnError> {
     let path = folder.join(FILE);
-    if !path.exists() || !own(&store.view()).is_empty() {
+    let view = store.view();
+    if !path.exists() || !own(&view).is_empty() && view.mark(PART).is_none() {
         return Ok(false);
     }
+    drop(view);
     let resources = read(&path).map_err(|source| OwnError::File { path, source })?;
-    let changes = resources.into_iter().map(change::create).collect();
-    for proposal in change::proposals(changes, BTreeMap::new()) {
-        let by = format!("the zone's file {FILE}");
-        store.propose(Proposal { by, ..proposal }).await?;
+    let changes = resources.into_iter().map(|resource| Change {
+        expect: Expect::Any,
+        ..change::create(resource)
+    });
+    let whole = BTreeMap::from([(PART.to_owned(), None)]);
+    let part = BTreeMap::from([(PART.to_owned(), Some(Bytes::new()))]);
+    for mut proposal in change::proposals(changes.collect(), whole) {
+        if proposal.marks.is_empty() {
+            proposal.marks.clone_from(&part);
+        }
+        proposal.by = format!("the zone's file {FILE}");
+        store.propose(proposal).await?;
     }
     tracing::info!("the zone has its own Secrets from the file {FILE}");
     Ok(true)
@@ -122,8 +142,10 @@ pub(crate) async fn keep(store: Store, folder: PathBuf) {
         loop {
             match changes.next().await {
                 Some(FeedEvent::Batch(batch)) => {
-                    let mut changed = batch.changes.iter();
-                    if changed.any(|change| stays_here(change.key.kind.as_str())) {
+                    let of = allotter(&store.view());
+                    let changes = batch.changes.iter();
+                    let mut versions = changes.flat_map(|one| one.before.iter().chain(&one.after));
+                    if versions.any(|one| is_own(of, one)) {
                         break;
                     }
                 }
@@ -143,13 +165,23 @@ mod tests {
     use torii_api::change::create_secret;
     use torii_auth::Family;
     use torii_names::{AddressLease, VipRanges};
-    use torii_store::StoreConfig;
+    use torii_store::{Proposal, StoreConfig};
 
     use super::*;
 
     async fn open(folder: &Path, name: &str) -> Store {
         let config = StoreConfig::single("east", folder.join(name));
         Store::open(config, None).await.unwrap()
+    }
+
+    async fn written(is_so: impl Fn() -> bool) {
+        let written = async {
+            while !is_so() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        let written = tokio::time::timeout(Duration::from_secs(60), written);
+        written.await.unwrap();
     }
 
     #[tokio::test]
@@ -165,14 +197,8 @@ mod tests {
         };
         store.propose(proposal).await.unwrap();
         let stored = store.view().get(&key).cloned().unwrap();
-        let written = async {
-            while read(&folder.join(FILE)).map_or(0, |resources| resources.len()) != 1 {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(60), written)
-            .await
-            .unwrap();
+        let file = folder.join(FILE);
+        written(|| read(&file).is_ok_and(|resources| resources.len() == 1)).await;
 
         let other = open(folder, "second").await;
         restore(&other, folder).await.unwrap();
@@ -181,6 +207,16 @@ mod tests {
         let audit = other.view();
         let newest = audit.audit().records().next_back().unwrap();
         assert!(newest.by.contains(FILE), "{newest:?}");
+        // The process has ended in the middle of it.
+        let proposal = Proposal {
+            changes: vec![create_secret(Family::User.signing_key(2), "pem")],
+            marks: [(PART.to_owned(), Some(Bytes::new()))].into(),
+            ..Proposal::default()
+        };
+        let half = open(folder, "half").await;
+        half.propose(proposal).await.unwrap();
+        assert!(restore(&half, folder).await.unwrap());
+        assert!(half.view().get(&key).is_some() && half.view().mark(PART).is_none());
         // What it has is newer than the file.
         std::fs::write(folder.join(FILE), "damaged").unwrap();
         restore(&other, folder).await.unwrap();
@@ -195,6 +231,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
         let store = open(folder, "first").await;
+        tokio::spawn(keep(store.clone(), folder.to_owned()));
+        let file = folder.join(FILE);
+        written(|| file.exists()).await;
         let chosen = VipRanges::read(["10.9.0.0/16"]).unwrap();
         let ranges = AddressRanges::default().succeeded_by(chosen, true, Timestamp::UNIX_EPOCH);
         let lease = |name: &str, address| {
@@ -217,7 +256,8 @@ mod tests {
             ..Proposal::default()
         };
         store.propose(proposal).await.unwrap();
-        save(&store, folder);
+        // Not only at a good end.
+        written(|| read(&file).is_ok_and(|resources| resources.len() == 2)).await;
 
         let other = open(folder, "second").await;
         assert!(restore(&other, folder).await.unwrap());
