@@ -4,8 +4,9 @@ use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
 
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
-use torii_runtime::clock;
+use torii_resource::KindName;
 use torii_runtime::refusals::words;
+use torii_runtime::{Retries, clock};
 use torii_store::{FeedEvent as StoreEvent, View, failpoint};
 use torii_sync::kuma::KdsPeer;
 use torii_sync::pump::{self, StreamEnd};
@@ -15,7 +16,6 @@ use torii_sync::{Mark, PROGRESS};
 use super::accept::{Accepted, taken};
 use super::marks::MarkPace;
 use super::portion::Portion;
-use super::retries::Retries;
 use super::returned;
 use super::roster::StreamSeat;
 use super::session::{ensure_zone, is_new, until_ended};
@@ -206,7 +206,7 @@ struct Notes<'a> {
     accepted: &'a Accepted,
     zone: &'a str,
     timing: Timing,
-    retries: Retries,
+    retries: Retries<KindName>,
 }
 
 impl Notes<'_> {

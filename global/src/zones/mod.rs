@@ -14,7 +14,6 @@ mod portion;
 mod questions;
 mod reports;
 mod resync;
-mod retries;
 mod returned;
 mod roster;
 mod server;

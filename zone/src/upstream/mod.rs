@@ -11,7 +11,7 @@ mod silence;
 mod tell;
 mod vouch;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use tokio_util::task::TaskTracker;
 use torii_api::About;
 use torii_auth::{Authorities, Validity};
 use torii_proto::torii::status::v1::{Problem, Severity};
-use torii_resource::{ResourceKey, kinds};
+use torii_resource::{KindName, ResourceKey, kinds};
 use torii_runtime::{Backoff, clock};
 use torii_store::{Error, Store};
 use torii_sync::kuma::Process;
@@ -65,6 +65,10 @@ pub(crate) struct UpstreamStatus {
     pub(crate) token: Option<Validity>,
     /// Resources of the global that are not taken over: unreadable, or a resource of the zone has their name.
     pub(crate) conflicts: BTreeSet<RefusedResource>,
+    /// Why the global does not have all of the zone's resources, by their types.
+    pub(crate) refused: BTreeMap<KindName, String>,
+    /// Why the last stream to offer them has ended, until there is another.
+    pub(crate) unoffered: String,
     /// Since when the global is not followed, for a zone that goes on with what its standby had.
     pub(crate) inherited: Option<Timestamp>,
 }
@@ -97,14 +101,30 @@ impl UpstreamStatus {
         self.error.clear();
     }
 
-    /// Problems with what the zone lacks of its global, or has not taken over.
+    /// The global has all of a type, or refuses some.
+    fn refuse(&mut self, type_name: &KindName, refusal: Option<String>) {
+        match refusal {
+            Some(reason) => self.refused.insert(type_name.clone(), reason),
+            None => self.refused.remove(type_name),
+        };
+    }
+
+    /// Problems with what the zone lacks of its global, or has not taken over, and the global of the zone.
     pub(crate) fn problems(&self, zone: &str) -> impl Iterator<Item = Problem> {
+        let zone = ResourceKey::of::<kinds::Zone>("", zone);
         let inherited = self.inherited.map(|since| {
             let reason = format!(
                 "until a global is followed the zone goes on with what the control plane before this one had at {since:.0}"
             );
-            let zone = ResourceKey::of::<kinds::Zone>("", zone);
             problem(&zone, Severity::Notice, "", reason)
+        });
+        let is_heard = self.unoffered.is_empty() || self.connected_to.is_empty();
+        let unoffered = (!is_heard).then(|| {
+            let reason = format!(
+                "the global, and other zones, hear nothing new of the proxies here: {}",
+                self.unoffered
+            );
+            problem(&zone, Severity::Degraded, "", reason)
         });
         let conflicts = self.conflicts.iter().map(|refused| {
             let key = refused.key.as_ref();
@@ -117,7 +137,14 @@ impl UpstreamStatus {
                 ..Problem::default()
             }
         });
-        inherited.into_iter().chain(conflicts)
+        let refused = self.refused.iter().map(|(type_name, reason)| Problem {
+            kind: type_name.to_string(),
+            reason: format!("the global does not take all that this zone has: {reason}"),
+            severity: Severity::Degraded.into(),
+            ..Problem::default()
+        });
+        let zone = inherited.into_iter().chain(unoffered);
+        zone.chain(conflicts).chain(refused)
     }
 }
 
@@ -209,7 +236,12 @@ impl Upstream {
             if !local::followed(&self.store.view()) {
                 self.has_followed().await;
             }
-            retry(|| offer::run(self, channel.clone())).await
+            retry(|| async {
+                let reason = offer::run(self, channel.clone()).await;
+                self.set(|standing| standing.unoffered.clone_from(&reason));
+                reason
+            })
+            .await
         };
         let telling = retry(|| tell::run(self, channel.clone()));
         let vouching = retry(|| vouch::run(self, channel.clone()));
@@ -261,6 +293,7 @@ impl Upstream {
         let followed = !self.standing.borrow().connected_to.is_empty();
         self.set(|standing| {
             standing.connected_to.clear();
+            standing.unoffered.clear();
             if let Some(error) = error {
                 standing.error = error;
             }

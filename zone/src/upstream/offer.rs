@@ -7,6 +7,8 @@ use tokio::sync::mpsc;
 use tonic::transport::Channel;
 
 use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
+use torii_resource::KindName;
+use torii_runtime::Retries;
 use torii_runtime::refusals::words;
 use torii_store::{Batch, FeedEvent, View};
 use torii_sync::Mark;
@@ -16,6 +18,7 @@ use torii_sync::scope::SyncScope;
 use torii_sync::sender::{self, FirstSetForm, Loaded, PeerChanges, Sender, SenderAction};
 
 use super::{Upstream, connect};
+use crate::second_copy::AtGlobal;
 
 /// Events that wait for the sending machine.
 const FEED_QUEUE: usize = 16;
@@ -53,31 +56,65 @@ pub(super) async fn run(upstream: &Upstream, channel: Channel) -> String {
         },
         ..sender::SenderConfig::default()
     });
-    let at_global = upstream.second_copies.at_global();
-    let pump = pump::send(sender, requests, queue, events, |action| match action {
-        SenderAction::Rejected(rejected) => {
-            tracing::warn!(type_name = %rejected.type_name, reason = %words(&rejected.message), "the global refuses resources of this zone");
+    // Whatever an earlier stream was refused is offered anew.
+    upstream.set(|standing| {
+        standing.refused.clear();
+        standing.unoffered.clear();
+    });
+    let notes = Notes {
+        retries: Retries::default(),
+        at_global: upstream.second_copies.at_global(),
+    };
+    let pump = pump::send(sender, requests, queue, events, |action| {
+        if let Some((type_name, refusal)) = notes.take(action) {
+            upstream.set(|standing| standing.refuse(&type_name, refusal));
         }
-        SenderAction::TooLarge(error) => {
-            tracing::error!(%error, "a kind of this zone is not sent to the global");
-        }
-        SenderAction::Acknowledged {
-            type_name,
-            mark,
-            is_whole: true,
-        } => at_global.has(&type_name, mark.revision),
-        SenderAction::Send(_) | SenderAction::Acknowledged { .. } => {}
     });
     tokio::select! {
         end = pump => end.to_string(),
-        () = feed_sender(upstream, &scope, feed) => "the zone's store has stopped".to_owned(),
+        () = feed_sender(upstream, &scope, (feed, &notes.retries)) => "the zone's store has stopped".to_owned(),
+    }
+}
+
+/// Words of the sending machine about the global.
+#[derive(Debug)]
+struct Notes {
+    retries: Retries<KindName>,
+    at_global: AtGlobal,
+}
+
+impl Notes {
+    /// Takes a word; the type that it is about, and why the global does not have all of that. None when that is not known.
+    fn take(&self, action: SenderAction) -> Option<(KindName, Option<String>)> {
+        match action {
+            SenderAction::Rejected(rejected) => {
+                let reason = words(&rejected.message).to_string();
+                tracing::warn!(type_name = %rejected.type_name, reason, "the global refuses resources of this zone");
+                self.retries.add(&rejected.type_name);
+                Some((rejected.type_name, Some(reason)))
+            }
+            SenderAction::TooLarge(error) => {
+                tracing::error!(%error, "a kind of this zone is not sent to the global");
+                Some((error.type_name.clone(), Some(error.to_string())))
+            }
+            SenderAction::Acknowledged {
+                type_name,
+                mark,
+                is_whole: true,
+            } => {
+                self.retries.forget(&type_name);
+                self.at_global.has(&type_name, mark.revision);
+                Some((type_name, None))
+            }
+            SenderAction::Send(_) | SenderAction::Acknowledged { .. } => None,
+        }
     }
 }
 
 async fn feed_sender(
     upstream: &Upstream,
     scope: &SyncScope,
-    feed: mpsc::Sender<sender::SenderEvent>,
+    (feed, retries): (mpsc::Sender<sender::SenderEvent>, &Retries<KindName>),
 ) {
     let view = upstream.store.view();
     let mut watch = upstream.store.watch(view.revision());
@@ -89,7 +126,14 @@ async fn feed_sender(
         {
             return;
         }
-        next = match watch.next().await {
+        let event = tokio::select! {
+            event = watch.next() => event,
+            type_name = retries.due() => {
+                next = Some(sender::SenderEvent::Retry { type_name });
+                continue;
+            }
+        };
+        next = match event {
             Some(FeedEvent::Batch(batch)) => {
                 changed(upstream, scope, &batch).map(sender::SenderEvent::Changed)
             }
@@ -125,5 +169,58 @@ fn mark(upstream: &Upstream, epoch: u64, revision: torii_resource::Revision) -> 
         cluster_id: upstream.config.name.clone(),
         epoch,
         revision,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use torii_sync::sender::Rejected;
+
+    use super::*;
+    use crate::second_copy::SecondCopies;
+    use crate::upstream::UpstreamStatus;
+
+    /// A Kuma global, say, whose database was away for a moment.
+    #[tokio::test(start_paused = true)]
+    async fn what_the_global_refuses_is_told_and_offered_again_until_it_is_taken() {
+        let notes = Notes {
+            retries: Retries::default(),
+            at_global: SecondCopies::default().at_global(),
+        };
+        let mut standing = UpstreamStatus::default();
+        let mut take = |action| {
+            if let Some((type_name, refusal)) = notes.take(action) {
+                standing.refuse(&type_name, refusal);
+            }
+            let problems = standing.problems("east");
+            problems.map(|problem| problem.reason).collect::<Vec<_>>()
+        };
+        let dataplane = KindName::new("Dataplane");
+        let told = take(SenderAction::Rejected(Rejected {
+            type_name: dataplane.clone(),
+            message: "no database".to_owned(),
+            keys: Vec::new(),
+        }));
+        assert!(told[0].contains("no database"), "{told:?}");
+        assert_eq!(notes.retries.due().await, dataplane);
+        let taken = |is_whole| SenderAction::Acknowledged {
+            type_name: dataplane.clone(),
+            mark: "east/1/4".parse().unwrap(),
+            is_whole,
+        };
+        assert_eq!(take(taken(false)).len(), 1, "others were taken");
+        assert!(take(taken(true)).is_empty());
+    }
+
+    #[test]
+    fn a_zone_that_follows_and_is_not_heard_says_so() {
+        let mut standing = UpstreamStatus {
+            unoffered: "only 100 streams".to_owned(),
+            ..UpstreamStatus::default()
+        };
+        assert_eq!(standing.problems("east").count(), 0, "it says more itself");
+        standing.connect("global:5685");
+        let told = standing.problems("east").next().unwrap();
+        assert!(told.reason.ends_with("only 100 streams"), "{told:?}");
     }
 }
