@@ -15,6 +15,8 @@ use torii_mesh::ProxyId;
 
 /// So many are named together: what is done for them is one revision.
 const TOGETHER: usize = 256;
+/// Time in which Envoys come back that could not reach their zone: the pauses between their attempts grow to half of it.
+pub(crate) const RETURN: Duration = Duration::from_secs(60);
 
 /// The proxies of a zone that are away. Cheap to clone: all clones are one list.
 #[derive(Clone, Debug, Default)]
@@ -40,8 +42,11 @@ struct AbsenceState {
 
 #[derive(Debug)]
 struct AwayProxy {
+    since: Instant,
     /// Until when the proxy may come back as if nothing had been.
     until: Instant,
+    /// Whether it has more time because nobody was here.
+    excused: bool,
     /// Whether its Dataplane is being changed.
     acted_on: bool,
 }
@@ -63,15 +68,19 @@ pub(crate) struct Overdue {
 impl Absences {
     /// A proxy is away from now on, and may come back within `grace`.
     pub(crate) fn begin(&self, id: ProxyId, grace: Duration) {
-        let until = Instant::now() + grace;
+        let since = Instant::now();
+        let until = since + grace;
         let mut state = self.lock();
         let AbsenceState { away, order, .. } = &mut *state;
         let absence = away.entry(id.clone()).or_insert(AwayProxy {
+            since,
             until,
+            excused: false,
             acted_on: false,
         });
         order.remove(&(absence.until, id.clone()));
-        absence.until = until;
+        (absence.since, absence.until) = (since, until);
+        absence.excused = false;
         order.insert((until, id));
         drop(state);
         self.0.news.notify_one();
@@ -130,9 +139,49 @@ impl Absences {
             }
             overdue.proxies.push(id);
         }
-        let next = order.iter().find(|(until, _)| *until > now);
-        overdue.next = next.map(|(until, _)| *until - now);
+        overdue.next = next(order, now);
         overdue
+    }
+
+    /// How long it is until the next one's time is over.
+    pub(crate) fn next(&self) -> Option<Duration> {
+        next(&self.lock().order, Instant::now())
+    }
+
+    /// Number of proxies that are away and not `here`.
+    pub(crate) fn count(&self, here: impl Fn(&ProxyId) -> bool) -> usize {
+        let state = self.lock();
+        state.away.keys().filter(|id| !here(id)).count()
+    }
+
+    /// Gives one that was lost more time, if more are `away` than `here`: then it is rather the zone that they cannot reach. They serve
+    /// on, and whoever is back first must find the others. Whether it has more time now.
+    pub(crate) fn excuse(&self, id: &ProxyId, away: usize, here: usize) -> bool {
+        let now = Instant::now();
+        let mut state = self.lock();
+        let AbsenceState {
+            away: all, order, ..
+        } = &mut *state;
+        let Some(absence) = all.get_mut(id) else {
+            return false;
+        };
+        // Somebody is back at last: now the others come, too.
+        let is_first_look = std::mem::replace(&mut absence.excused, here == 0);
+        let until = if here == 0 || is_first_look {
+            now + RETURN
+        } else {
+            absence.since + RETURN
+        };
+        if away <= here && !is_first_look || until <= now {
+            return false;
+        }
+        order.remove(&(absence.until, id.clone()));
+        absence.until = until;
+        absence.acted_on = false;
+        order.insert((until, id.clone()));
+        drop(state);
+        self.0.done.notify_waiters();
+        true
     }
 
     /// Everything is done for the absence of a proxy.
@@ -168,6 +217,11 @@ impl Absences {
         // Whole after every statement, so a panic elsewhere does not matter.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn next(order: &BTreeSet<(Instant, ProxyId)>, now: Instant) -> Option<Duration> {
+    let next = order.iter().find(|(until, _)| *until > now);
+    next.map(|(until, _)| *until - now)
 }
 
 impl Drop for Coming {
@@ -237,6 +291,37 @@ mod tests {
         absences.end(&id("a"));
         drop(back.await);
         assert_eq!(absences.overdue(nobody), Overdue::default());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn most_proxies_at_once_have_time_from_when_their_zone_is_reached_again() {
+        let absences = Absences::default();
+        let lost = |absences: &Absences, (away, here)| {
+            let overdue = absences.overdue(|_| false).proxies;
+            let lost = overdue
+                .into_iter()
+                .filter(|id| !absences.excuse(id, away, here));
+            lost.count()
+        };
+        for name in ["a", "b"] {
+            absences.begin(id(name), GRACE);
+        }
+        tokio::time::advance(GRACE).await;
+        assert_eq!(lost(&absences, (2, 1)), 0);
+        assert_eq!(absences.next(), Some(RETURN - GRACE));
+        tokio::time::advance(RETURN - GRACE).await;
+        assert_eq!(lost(&absences, (2, 0)), 0, "nobody reaches it");
+        tokio::time::advance(10 * RETURN).await;
+        assert_eq!(lost(&absences, (2, 0)), 0);
+        tokio::time::advance(RETURN).await;
+        assert_eq!(lost(&absences, (1, 1)), 0, "one has just come back");
+        tokio::time::advance(RETURN).await;
+        assert_eq!(lost(&absences, (2, 1)), 2);
+
+        absences.begin(id("c"), GRACE);
+        tokio::time::advance(GRACE).await;
+        let overdue = absences.overdue(|_| false).proxies;
+        assert!(overdue.contains(&id("c")) && !absences.excuse(&id("c"), 1, 1));
     }
 
     #[tokio::test(start_paused = true)]

@@ -24,7 +24,7 @@ use torii_resource::{Mode, ParsedResource, Resource};
 use torii_runtime::{Shutdown, clock, foreign, offload};
 use torii_store::{Error as StoreError, Store, View};
 
-use crate::absences::Absences;
+use crate::absences::{Absences, RETURN};
 use crate::ingress::{self, ZoneOffer};
 use crate::process::ProxyProcess;
 use crate::proven::{NotProven, ProvenProxy, may_be};
@@ -36,8 +36,6 @@ use crate::{local, lost, regen};
 
 pub(crate) use hold::UNTIL_FREE;
 
-/// Time that a registered proxy may stay away after the zone has started: Envoys reconnect with growing pauses.
-const AFTER_START: Duration = Duration::from_secs(60);
 /// Number of times that a registration is tried when others change the same Dataplane.
 const ATTEMPTS: usize = 8;
 /// Bytes of a Dataplane as text.
@@ -349,7 +347,10 @@ impl Door {
             }
             // A Dataplane that somebody wrote stays when the proxy goes; one that a proxy brought does not.
             let ours = existing.is_none() || view.mark(&mark).is_some();
-            let marks = ours.then(|| (mark.clone(), Some(brought.to_mark())));
+            let mark = match ours {
+                true => mark.clone(),
+                false => local::overwritten(id),
+            };
             let mut resource = resource.clone();
             if id.is_ingress() {
                 ingress::keep_announced(&mut resource, existing.map(AsRef::as_ref));
@@ -364,7 +365,7 @@ impl Door {
                     Precondition::Modified(stored.modified.revision)
                 }),
                 once: None,
-                marks: marks.into_iter().collect(),
+                marks: [(mark, Some(brought.to_mark()))].into(),
             };
             match write(&self.api, proxy.proof(), request).await {
                 Ok(_) => return Ok(proxy),
@@ -386,8 +387,7 @@ impl Door {
         view: &View,
     ) -> Result<RegistrationVerdict, Status> {
         let read = |spec: &Bytes| address(id, spec).map_err(|error| refused(id, &error.into()));
-        let last = view.mark(&local::registration(id));
-        let last = last.map(|mark| Brought::read(mark)).unwrap_or_default();
+        let last = local::brought(view, id);
         let (new, known) = (read(&resource.spec)?, read(&stored.spec)?);
         let connected = self.slots.wanted(id);
         Ok(judge((brought, &new), (&last, &known), connected))
@@ -396,7 +396,7 @@ impl Door {
     /// After a start: proxies that registered before and do not come back are missed as well.
     pub(crate) fn miss_those_who_registered_before(&self) {
         for id in local::registered(&self.store.view()) {
-            self.absences.begin(id, AFTER_START.max(self.grace));
+            self.absences.begin(id, RETURN.max(self.grace));
         }
     }
 }

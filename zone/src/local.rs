@@ -10,6 +10,8 @@ use torii_sync::Mark;
 use torii_sync::guard::{GuardMemory, NotAMemory};
 use torii_sync::scope::SyncOrigin;
 
+use crate::registration::Brought;
+
 /// Name of the store's mark that holds the guard's memory of the global. It is written in the same batch as what the
 /// global sent, so that the copy and the memory are never apart.
 pub(crate) const MEMORY: &str = "upstream";
@@ -20,20 +22,54 @@ pub(crate) const INHERITED: &str = "inherited";
 
 /// Prefix of the store's marks for Dataplanes that a proxy brought along: only those are changed or deleted when it goes.
 const REGISTERED: &str = "registered/";
+/// The same for what a proxy brought in the place of what somebody wrote.
+const OVERWRITTEN: &str = "overwritten/";
 
 /// Name of the mark of a Dataplane that its proxy brought along.
 pub(crate) fn registration(id: &ProxyId) -> String {
     format!("{REGISTERED}{}/{}", id.mesh, id.name)
 }
 
+/// Name of the mark of what a proxy brought along although somebody had written its Dataplane: that stays when it goes.
+pub(crate) fn overwritten(id: &ProxyId) -> String {
+    format!("{OVERWRITTEN}{}/{}", id.mesh, id.name)
+}
+
+/// What a proxy brought along last.
+pub(crate) fn brought(view: &View, id: &ProxyId) -> Brought {
+    let mark = view.mark(&registration(id));
+    let mark = mark.or_else(|| view.mark(&overwritten(id)));
+    mark.map(|mark| Brought::read(mark)).unwrap_or_default()
+}
+
 /// The proxies that brought their Dataplane along.
 pub(crate) fn registered(view: &View) -> impl Iterator<Item = ProxyId> {
-    view.marks().filter_map(|(name, _)| {
-        let (mesh, name) = name.strip_prefix(REGISTERED)?.split_once('/')?;
-        Some(ProxyId {
-            mesh: mesh.to_owned(),
-            name: name.to_owned(),
-        })
+    let marks = view.marks_from(REGISTERED);
+    marks.map_while(|(name, _)| registered_by(name))
+}
+
+/// The proxies that are lost.
+pub(crate) fn lost(view: &View) -> impl Iterator<Item = ProxyId> {
+    let marks = view.marks_from(REGISTERED);
+    let marks = marks.map_while(|(name, mark)| Some((registered_by(name)?, mark)));
+    let lost = marks.filter(|(_, mark)| !Brought::read(mark).out.is_empty());
+    lost.map(|(id, _)| id)
+}
+
+/// Proxies that a batch says something new of, and whether they are lost.
+pub(crate) fn lost_in(batch: &Batch) -> impl Iterator<Item = (ProxyId, bool)> {
+    batch.marks.iter().filter_map(|(name, mark)| {
+        let mark = mark.as_ref().map(|mark| Brought::read(mark));
+        let is_lost = mark.is_some_and(|mark| !mark.out.is_empty());
+        Some((registered_by(name)?, is_lost))
+    })
+}
+
+fn registered_by(mark: &str) -> Option<ProxyId> {
+    let (mesh, name) = mark.strip_prefix(REGISTERED)?.split_once('/')?;
+    Some(ProxyId {
+        mesh: mesh.to_owned(),
+        name: name.to_owned(),
     })
 }
 

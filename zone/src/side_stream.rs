@@ -186,9 +186,7 @@ impl Door {
     ) -> Option<(String, String)> {
         let brought = brought?;
         let view = self.store.view();
-        let last = view.mark(&local::registration(id));
-        let last = last.map(|mark| Brought::read(mark)).unwrap_or_default();
-        if Brought::new(brought, 0).is_known(&last) {
+        if Brought::new(brought, 0).is_known(&local::brought(&view, id)) {
             return None;
         }
         let there = address(id, &view.get(&id.key())?.spec).ok()?;

@@ -256,6 +256,11 @@ impl Slots {
         self.lock().slots.keys().cloned().collect()
     }
 
+    /// Number of proxies whose configuration anybody waits for.
+    pub(crate) fn count(&self) -> usize {
+        self.lock().slots.len()
+    }
+
     /// Whether anybody waits for this proxy's configuration.
     pub(crate) fn wanted(&self, id: &ProxyId) -> bool {
         self.lock().slots.contains_key(id)

@@ -14,9 +14,10 @@ use torii_auth::token::{Claims, DataplaneClaims, issue};
 use torii_auth::{Family, KeyRing, ProxyToken, SigningKey, ZoneClaims};
 use torii_keep::Board;
 use torii_mesh::ProxyId;
+use torii_resource::format::universal;
 use torii_resource::kinds::{Mesh, Secret};
 use torii_resource::meta::label;
-use torii_resource::{Kind, Resource};
+use torii_resource::{Kind, Resource, Stamp};
 use torii_runtime::{Shutdown, clock};
 use torii_store::{Change, Proposal, Store, StoreConfig};
 use torii_sync::Mark;
@@ -190,6 +191,18 @@ pub(crate) fn id(name: &str) -> ProxyId {
     ProxyId {
         mesh: "default".to_owned(),
         name: name.to_owned(),
+    }
+}
+
+/// A resource as people write it.
+pub(crate) fn resource(text: &str) -> Resource {
+    let parsed = universal::parse(text, "test").unwrap().remove(0).resource;
+    Resource {
+        key: parsed.key,
+        labels: parsed.labels,
+        spec: parsed.spec,
+        created: Stamp::default(),
+        modified: Stamp::default(),
     }
 }
 

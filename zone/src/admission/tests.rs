@@ -18,7 +18,7 @@ use torii_resource::format::universal;
 
 use super::parse_resource;
 use crate::testing::{
-    TestZone, expired, forged, gateway, id, token, token_of_service, token_of_service_in,
+    TestZone, expired, forged, gateway, id, resource, token, token_of_service, token_of_service_in,
 };
 use crate::vouchers::ENOUGH;
 
@@ -81,15 +81,7 @@ async fn apply(zone: &TestZone, name: &str, service: &str) {
 }
 
 async fn apply_text(zone: &TestZone, text: &str) {
-    let parsed = universal::parse(text, "test").unwrap().remove(0).resource;
-    let resource = Resource {
-        key: parsed.key,
-        labels: parsed.labels,
-        spec: parsed.spec,
-        created: torii_resource::Stamp::default(),
-        modified: torii_resource::Stamp::default(),
-    };
-    zone.commit(vec![torii_api::change::create(resource)], None)
+    zone.commit(vec![torii_api::change::create(resource(text))], None)
         .await;
 }
 
@@ -318,6 +310,26 @@ async fn the_first_of_two_proxies_with_one_name_stays_and_an_operators_later_wor
     stops(&zone, again);
     zone.until(|| stored(&zone, "gw").is_none()).await;
     assert!(bring(&second).await.is_ok());
+    zone.end().await;
+}
+
+/// Whoever wrote it has started the proxy with the file, too, which it brings with every stream.
+#[tokio::test]
+async fn an_operators_later_word_on_what_he_wrote_himself_stays() {
+    let zone = TestZone::following().await;
+    apply(&zone, "gw", "edge").await;
+    let stream = brings(&zone, "gw", &token("gw"), "edge").await.unwrap();
+    let edited = gateway("gw", "edge").replace("\"edge\"", "\"edge\",\"site\":\"a\"");
+    let edited = resource(&edited);
+    let change = torii_api::change::copy(edited.clone(), stored(&zone, "gw").as_deref());
+    zone.commit(vec![change.unwrap()], None).await;
+    let again = brings(&zone, "gw", &token("gw"), "edge").await.unwrap();
+    assert_eq!(stored(&zone, "gw").unwrap().spec, edited.spec);
+    for stream in [stream, again] {
+        stops(&zone, stream);
+    }
+    zone.farewell("gw").await;
+    assert!(stored(&zone, "gw").is_some());
     zone.end().await;
 }
 

@@ -1,7 +1,10 @@
 //! Departures: what becomes of the Dataplanes of proxies that went away.
 //!
 //! One that was stopped is gone: so is the Dataplane that it brought along. One that was lost is missed until it is back or
-//! somebody deletes its Dataplane; nobody is sent to it meanwhile. What people wrote stays as it is.
+//! somebody deletes its Dataplane; nobody is sent to it meanwhile. What people wrote stays as it is. When most are lost at once,
+//! it is rather this control plane that is cut off.
+
+use std::cell::LazyCell;
 
 use jiff::Timestamp;
 
@@ -32,11 +35,17 @@ impl Keeper for Departures {
     }
 
     fn wish(&self, view: &View, now: Timestamp) -> Wish {
-        let overdue = self.absences.overdue(|id| self.slots.wanted(id));
+        let here = |id: &ProxyId| self.slots.wanted(id);
+        let overdue = self.absences.overdue(here);
         let mut proposal = Proposal::default();
+        // Counted when somebody was lost.
+        let counts = LazyCell::new(|| (self.absences.count(here), self.slots.count()));
         for id in &overdue.proxies {
             let status = self.reports.get(id);
             let stopped = status.is_some_and(|status| status.absence == Some(Absence::Stopped));
+            if !stopped && self.absences.excuse(id, counts.0, counts.1) {
+                continue;
+            }
             if let Some(farewell) = farewell(view, id, stopped) {
                 proposal.changes.extend(farewell.changes);
                 proposal.marks.extend(farewell.marks);
@@ -47,9 +56,10 @@ impl Keeper for Departures {
             }
             self.absences.end(id);
         }
+        let next = overdue.next.into_iter().chain(self.absences.next()).min();
         Wish {
             proposal,
-            again: overdue.next.map(|left| now + left),
+            again: next.map(|left| now + left),
             ..Wish::default()
         }
     }
@@ -65,6 +75,13 @@ fn farewell(view: &View, id: &ProxyId, stopped: bool) -> Option<Proposal> {
     let mark = local::registration(id);
     let stored = view.get(&id.key());
     if view.mark(&mark).is_none() {
+        let overwritten = local::overwritten(id);
+        if stored.is_none() && view.mark(&overwritten).is_some() {
+            return Some(Proposal {
+                marks: [(overwritten, None)].into(),
+                ..Proposal::default()
+            });
+        }
         // What people wrote stays; what the zone has said in it would lead others to nobody.
         let silent = ingress::announce(stored.filter(|_| id.is_ingress())?, &[], None)?;
         return Some(Proposal {

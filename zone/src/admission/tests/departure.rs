@@ -6,11 +6,18 @@ use std::time::Duration;
 use tonic::Code;
 
 use torii_ads::Absence;
+use torii_keep::Keeper as _;
+use torii_render::Program;
+use torii_runtime::clock;
 
 use super::{APPLICATION, admit, apply, brings, call, stops, stored};
+use crate::absences::Absences;
 use crate::census::Census;
+use crate::keepers::departures::Departures;
 use crate::local::registration;
-use crate::testing::{TestZone, expired, id, token};
+use crate::process::ProxyProcess;
+use crate::slots::Slots;
+use crate::testing::{TestZone, expired, id, proven, token};
 
 #[tokio::test]
 async fn a_dataplane_that_a_proxy_brought_goes_with_its_last_stream() {
@@ -40,11 +47,11 @@ async fn a_proxy_that_is_lost_is_missed_until_it_is_back_or_its_dataplane_is_del
         )
     };
     let reason = |census: &Census| {
-        let reports = census.since(0).reports;
-        reports
-            .first()
-            .map(|report| (report.connected, report.reason.clone()))
+        let mut reports = census.since(0).reports.into_iter();
+        let report = reports.find(|report| report.id == id("gw").to_string());
+        report.map(|report| (report.connected, report.reason))
     };
+    let _other = brings(&zone, "other", &token("other"), "edge").await;
     let stream = brings(&zone, "gw", &token("gw"), "edge").await.unwrap();
     let reporter = zone.door.reports.open(stream.key.clone(), String::new());
     reporter.ends(Absence::Lost("cut".to_owned()));
@@ -75,6 +82,7 @@ async fn nobody_is_sent_to_an_application_whose_proxy_is_lost() {
         let spec = stored.decode::<torii_resource::kinds::Dataplane>().unwrap();
         spec.networking.unwrap().inbound[0].state == 0
     };
+    let _other = brings(&zone, "gw", &token("gw"), "edge").await.unwrap();
     let call = call("app", Some(&token("app")), Some(APPLICATION));
     let stream = admit(&zone, &call).await.unwrap();
     assert!(ready());
@@ -87,11 +95,47 @@ async fn nobody_is_sent_to_an_application_whose_proxy_is_lost() {
     zone.end().await;
 }
 
+/// They serve on, and so does whoever sends to them: only the way between them and their zone is cut.
+#[tokio::test]
+async fn applications_stay_in_use_when_most_proxies_are_lost_at_once() {
+    let zone = TestZone::following().await;
+    let mut streams = Vec::new();
+    for name in ["a", "b", "c"] {
+        let text = APPLICATION.replace("name: app", &format!("name: {name}"));
+        let call = call(name, Some(&token(name)), Some(&text));
+        streams.push(admit(&zone, &call).await.unwrap());
+    }
+    // What would be done if only these were here, and the others had gone just now.
+    let wish = |here: &[&str]| {
+        let (absences, slots) = (Absences::default(), Slots::default());
+        let process = ProxyProcess::default();
+        let open = |name| slots.open(&proven(name, &token(name)), Program::default(), &process);
+        let held: Vec<_> = here.iter().map(|name| open(name).unwrap()).collect();
+        for name in ["a", "b", "c"] {
+            absences.begin(id(name), Duration::ZERO);
+        }
+        let keeper = Departures {
+            absences,
+            slots,
+            reports: zone.door.reports.clone(),
+        };
+        let wish = keeper.wish(&zone.store.view(), clock::now());
+        drop(held);
+        wish.proposal.changes.len()
+    };
+    assert_eq!([wish(&["a", "b"]), wish(&["a"]), wish(&[])], [1, 0, 0]);
+    for stream in streams {
+        stops(&zone, stream);
+    }
+    zone.end().await;
+}
+
 #[tokio::test]
 async fn a_dataplane_that_somebody_wrote_stays_when_its_proxy_goes() {
     let zone = TestZone::following().await;
     apply(&zone, "gw", "edge").await;
-    drop(brings(&zone, "gw", &token("gw"), "edge").await.unwrap());
+    let stream = brings(&zone, "gw", &token("gw"), "edge").await.unwrap();
+    stops(&zone, stream);
     zone.farewell("gw").await;
     assert!(stored(&zone, "gw").is_some());
     zone.end().await;
@@ -100,6 +144,7 @@ async fn a_dataplane_that_somebody_wrote_stays_when_its_proxy_goes() {
 #[tokio::test]
 async fn proxies_that_come_and_go_at_once_always_have_their_dataplane_while_they_are_there() {
     let zone = Arc::new(TestZone::following().await);
+    let other = brings(&zone, "other", &token("other"), "edge").await;
     for _ in 0..20 {
         let leaving = brings(&zone, "gw", &token("gw"), "edge").await.unwrap();
         let coming = {
@@ -113,6 +158,7 @@ async fn proxies_that_come_and_go_at_once_always_have_their_dataplane_while_they
         assert!(stored(&zone, "gw").is_some());
         drop(there);
     }
+    drop(other);
     Arc::into_inner(zone).unwrap().end().await;
 }
 
