@@ -3,13 +3,18 @@
 use prost::Message as _;
 use torii_mesh::{ProxyId, is_ready};
 use torii_proto::kuma::mesh::v1alpha1::Dataplane as DataplaneSpec;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::{Health, State};
 use torii_resource::kinds::Dataplane;
 use torii_store::{Change, Expect, Op, Proposal, View};
 
 use crate::registration::Brought;
 use crate::{ingress, local};
+
+/// Port in the place of the inbounds that a gateway of ours does not have: the index reads from the mark that it is lost.
+const GATEWAY: u32 = 0;
 
 /// Takes the inbounds of a lost proxy out of use; nothing when the proxy did not bring its Dataplane, or has none in use.
 pub(crate) fn missed(view: &View, id: &ProxyId) -> Option<Proposal> {
@@ -35,9 +40,14 @@ pub(crate) fn found(view: &View, id: &ProxyId) -> Option<Proposal> {
 }
 
 /// Takes out of use what is in use; whether that is anything.
-fn take_out(brought: &mut Brought, inbounds: &mut [Inbound]) -> bool {
+fn take_out(brought: &mut Brought, networking: &mut Networking) -> bool {
     let known = brought.out.len();
-    for inbound in inbounds.iter_mut().filter(|inbound| is_ready(inbound)) {
+    let gateway = networking.gateway.as_ref();
+    if known == 0 && gateway.is_some_and(|gateway| gateway.r#type() == GatewayType::Builtin) {
+        brought.out.push(GATEWAY);
+    }
+    let inbounds = networking.inbound.iter_mut();
+    for inbound in inbounds.filter(|inbound| is_ready(inbound)) {
         brought.out.push(inbound.port);
         inbound.state = State::NotReady.into();
         // What earlier versions of Kuma read.
@@ -48,11 +58,11 @@ fn take_out(brought: &mut Brought, inbounds: &mut [Inbound]) -> bool {
 }
 
 /// Puts back into use what was taken out of it; whether that is anything.
-fn put_back(brought: &mut Brought, inbounds: &mut [Inbound]) -> bool {
+fn put_back(brought: &mut Brought, networking: &mut Networking) -> bool {
     let out = std::mem::take(&mut brought.out);
     let taken =
         |inbound: &&mut Inbound| out.contains(&inbound.port) && inbound.state() == State::NotReady;
-    for inbound in inbounds.iter_mut().filter(taken) {
+    for inbound in networking.inbound.iter_mut().filter(taken) {
         inbound.state = State::Ready.into();
         inbound.health = None;
     }
@@ -62,13 +72,13 @@ fn put_back(brought: &mut Brought, inbounds: &mut [Inbound]) -> bool {
 fn change(
     view: &View,
     id: &ProxyId,
-    change: impl FnOnce(&mut Brought, &mut [Inbound]) -> bool,
+    change: impl FnOnce(&mut Brought, &mut Networking) -> bool,
 ) -> Option<Proposal> {
     let mark = local::registration(id);
     let mut brought = Brought::read(view.mark(&mark)?);
     let stored = view.get(&id.key())?;
     let mut spec: DataplaneSpec = stored.decode::<Dataplane>().ok()?;
-    change(&mut brought, &mut spec.networking.as_mut()?.inbound).then(|| Proposal {
+    change(&mut brought, spec.networking.as_mut()?).then(|| Proposal {
         changes: vec![Change {
             key: stored.key.clone(),
             expect: Expect::Modified(stored.modified.revision),
@@ -95,22 +105,25 @@ mod tests {
             health: Some(Health { ready }),
             ..Inbound::default()
         };
-        let mut inbounds = [
+        let inbounds = [
             inbound(80, State::Ready, true),
             // As earlier versions of Kuma say it.
             inbound(81, State::Ready, false),
             inbound(82, State::NotReady, false),
             inbound(80, State::Ignored, true),
         ];
-        let before = inbounds.clone();
+        let mut networking = Networking {
+            inbound: inbounds.to_vec(),
+            ..Networking::default()
+        };
         let mut brought = Brought::default();
-        assert!(take_out(&mut brought, &mut inbounds));
+        assert!(take_out(&mut brought, &mut networking));
         assert_eq!(brought.out, [80]);
-        assert!(!inbounds.iter().any(is_ready));
-        assert!(!take_out(&mut brought, &mut inbounds));
+        assert!(!networking.inbound.iter().any(is_ready));
+        assert!(!take_out(&mut brought, &mut networking));
 
-        assert!(put_back(&mut brought, &mut inbounds));
-        assert!(is_ready(&inbounds[0]));
-        assert_eq!(inbounds[1..], before[1..]);
+        assert!(put_back(&mut brought, &mut networking));
+        assert!(is_ready(&networking.inbound[0]));
+        assert_eq!(networking.inbound[1..], inbounds[1..]);
     }
 }

@@ -17,6 +17,7 @@ mod gateway;
 mod ingress;
 mod instance;
 mod lookup;
+mod lost;
 mod mesh;
 mod names;
 mod offer;
@@ -347,6 +348,18 @@ impl Index {
     pub fn has_proxies(&self, mesh: &str) -> bool {
         let mesh = self.meshes.get(mesh);
         mesh.is_some_and(MeshIndex::has_proxies)
+    }
+
+    /// Whether the mesh of a proxy is there; that of a proxy which is of no mesh is.
+    pub fn has_mesh_of(&self, id: &ProxyId) -> bool {
+        let mesh = self.meshes.get(&id.mesh);
+        id.is_of_zone() || mesh.is_some_and(MeshIndex::is_there)
+    }
+
+    /// Whether proxies are in a mesh that is not there.
+    pub fn lacks_a_mesh(&self) -> bool {
+        let mut meshes = self.meshes.values();
+        meshes.any(|mesh| mesh.has_proxies() && !mesh.is_there())
     }
 
     /// Whether there are gateways of this shape.

@@ -38,6 +38,8 @@ pub(super) struct MeshIndex {
     /// Gateway proxies, each with the name of its class.
     proxies: BTreeMap<Arc<str>, (Arc<GatewayProxy>, Arc<str>)>,
     classes: BTreeMap<Arc<str>, Class>,
+    /// Proxies that were lost.
+    pub(super) lost: BTreeSet<Arc<str>>,
     /// Classes by their own tags: for changed MeshGateways.
     by_proxy_tags: Tagged,
     /// Classes by the merged tags of their listeners: for changed routes.
@@ -62,6 +64,7 @@ impl MeshIndex {
             tables: Tables::new(mesh),
             proxies: BTreeMap::new(),
             classes: BTreeMap::new(),
+            lost: BTreeSet::new(),
             by_proxy_tags: Tagged::default(),
             by_listener_tags: Tagged::default(),
             users: BTreeMap::new(),
@@ -122,7 +125,7 @@ impl MeshIndex {
     }
 
     /// The id of a proxy of this mesh.
-    fn id(&self, name: &str) -> ProxyId {
+    pub(super) fn id(&self, name: &str) -> ProxyId {
         ProxyId {
             mesh: self.tables.mesh.to_string(),
             name: name.to_owned(),
@@ -137,8 +140,20 @@ impl MeshIndex {
         !self.tables.dataplanes.is_empty()
     }
 
+    /// Whether it is a gateway that is open to all meshes.
+    pub(super) fn is_open(&self, name: &str) -> bool {
+        let class = self.proxies.get(name).map(|(_, class)| class);
+        let class = class.and_then(|class| self.classes.get(class));
+        class.is_some_and(Class::crosses_meshes)
+    }
+
     pub(super) fn has_class(&self, name: &str) -> bool {
         self.classes.contains_key(name)
+    }
+
+    /// Whether there is the Mesh itself, and not only what belongs to it.
+    pub(super) fn is_there(&self) -> bool {
+        self.tables.settings.is_some()
     }
 
     pub(super) fn has_mtls(&self) -> bool {

@@ -103,7 +103,7 @@ impl MeshIndex {
 
     /// The endpoints of this mesh's gateways of a service that are open to all meshes (mesh-traffic §5.3).
     pub(in crate::index) fn open_gateways(&self, service: &str) -> Service {
-        let classes = self.classes.values();
+        let (classes, lost) = (self.classes.values(), &self.lost);
         let of_service = classes.filter(|class| {
             let own = class.tags().get(SERVICE);
             own.is_some_and(|own| own == service)
@@ -111,7 +111,9 @@ impl MeshIndex {
         let mut endpoints: Vec<_> = of_service
             .flat_map(|class| {
                 class.open_listeners().flat_map(|(port, tags)| {
-                    class.members().map(move |proxy| {
+                    let members = class.members();
+                    let here = members.filter(|proxy| !lost.contains(&*proxy.id.name));
+                    here.map(move |proxy| {
                         Arc::new(Endpoint {
                             address: proxy.address.clone(),
                             port,

@@ -1,6 +1,8 @@
 //! MeshGateways that take proxies from each other.
 
-use super::{delete, mesh_gateway, only, proxy, put, two_gateways, view};
+use super::around::resource;
+use super::{delete, id, mesh_gateway, only, proxy, put, two_gateways, view};
+use crate::ProxyId;
 use crate::index::Index;
 
 #[test]
@@ -87,4 +89,35 @@ fn a_mesh_gateway_that_is_made_anew_touches_its_proxies() {
     assert!(view(&index, "a").shape.listeners.is_empty());
     assert_eq!(put(&mut index, mesh_gateway("mg-a", "a", 5)), only(&["a"]));
     assert_eq!(view(&index, "a").shape.listeners[0].routes.len(), 1);
+}
+
+/// As applications, whose inbounds are out of use then.
+#[test]
+fn a_gateway_that_is_open_to_all_meshes_gets_nothing_while_it_is_lost() {
+    let mut index = Index::new("east");
+    for document in [
+        "{type: MeshGateway, mesh: beta, name: g, selectors: [{match: {kuma.io/service: g}}], conf: {listeners: [{port: 9080, protocol: \
+         HTTP, crossMesh: true}]}}",
+        "{type: Dataplane, mesh: beta, name: g-1, networking: {address: 127.0.0.8, gateway: {type: BUILTIN, tags: {kuma.io/service: g}}}}",
+        "{type: Dataplane, mesh: beta, name: g-2, networking: {address: 127.0.0.9, gateway: {type: BUILTIN, tags: {kuma.io/service: g}}}}",
+        "{type: Dataplane, name: one, networking: {address: 127.0.1.1, gateway: {tags: {kuma.io/service: one}}, outbound: [{port: 1, \
+         tags: {kuma.io/service: g, kuma.io/mesh: beta}}]}}",
+        "{type: ZoneIngress, name: in, networking: {address: 127.0.0.7, port: 1, advertisedAddress: 192.0.2.1, advertisedPort: 1}}",
+    ] {
+        put(&mut index, resource(document));
+    }
+    let (one, ingress) = (id("one"), ProxyId::ingress("in"));
+    let gone = ProxyId {
+        mesh: "beta".to_owned(),
+        name: "g-1".to_owned(),
+    };
+    for (is_lost, left) in [(true, 1), (false, 2)] {
+        let touched = index.lose([(gone.clone(), is_lost), (one.clone(), is_lost)]);
+        assert_eq!(touched, [one.clone(), ingress.clone()].into());
+        assert_eq!(index.lost().len(), if is_lost { 2 } else { 0 });
+        let across = index.sidecar(&one).unwrap().client.unwrap().across;
+        assert_eq!(across["beta"].reach.services["g"].endpoints.len(), left);
+        assert_eq!(index.available()[0].instances as usize, left);
+        assert!(index.lose([(gone.clone(), is_lost)]).is_empty());
+    }
 }
