@@ -198,9 +198,9 @@ impl ProxyCertificates {
         self.known().book.forget(id);
     }
 
-    /// Why meshes have no working authority, by name of the mesh; the reason names the Secret.
-    pub(crate) fn faults(&self) -> BTreeMap<String, String> {
-        self.known().authorities.faults()
+    /// Why meshes have no working authority in this state, by name of the mesh; the reason names the Secret.
+    pub(crate) fn faults(&self, view: &View) -> BTreeMap<String, String> {
+        self.known().authorities.faults(view)
     }
 
     /// The proxies that have a certificate.

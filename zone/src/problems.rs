@@ -41,6 +41,8 @@ pub(crate) struct ProblemSources {
     pub(crate) contested: Vec<ContestedPort>,
     /// Why meshes have no working authority, by name of the mesh.
     pub(crate) authorities: BTreeMap<String, String>,
+    /// One proxy of each mesh that is not there.
+    pub(crate) without_mesh: Vec<ProxyId>,
     /// Services some of whose endpoints take no connections.
     pub(crate) unreached: Vec<UnreachedService>,
 }
@@ -63,6 +65,7 @@ impl ProblemSources {
         let overshadowed = self.overshadowed.iter().map(not_served);
         let mut all: Vec<Problem> = unreadable
             .chain(authorities)
+            .chain(self.without_mesh.iter().map(forsaken))
             .chain(overshadowed)
             .chain(self.contested.iter().map(shared))
             .chain(self.unreached.iter().map(UnreachedService::problem))
@@ -70,6 +73,16 @@ impl ProblemSources {
             .collect();
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         all
+    }
+}
+
+fn forsaken(proxy: &ProxyId) -> Problem {
+    let reason = "is not in this zone any more, and proxies of it are: they go on with what they have and get nothing new. Write the \
+                  Mesh again, or stop them";
+    let mesh = ResourceKey::of::<Mesh>("", &proxy.mesh);
+    Problem {
+        proxy: proxy.to_string(),
+        ..problem(&mesh, Severity::Degraded, "", reason)
     }
 }
 

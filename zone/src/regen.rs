@@ -3,20 +3,20 @@
 //! Work follows the change: only proxies that a batch touched and that have a stream are rendered. What is rendered is
 //! decided by `torii-mesh` and `torii-render`; this file only passes things on.
 
+mod handle;
 mod picture;
 mod render;
 mod zone_proxies;
 
-use std::collections::BTreeSet;
-use std::fmt;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use torii_ads::Desired;
-use torii_mesh::{HostAddresses, Index, ProxyId, Touched};
+use torii_mesh::{Index, ProxyId, Touched};
 use torii_render::{Own, PartInterner};
 use torii_resource::kinds::Dataplane;
 use torii_resource::{Kind as _, Resource, Revision};
@@ -29,12 +29,19 @@ use crate::ingress::ZoneOffer;
 use crate::last_good;
 use crate::local;
 use crate::metrics;
+use crate::names;
 use crate::problems::{Faults, ProblemSources};
 use crate::slots::Slots;
 use crate::tunnel::TunnelIdentity;
 
+pub(crate) use handle::Handle;
+use handle::Wish;
 pub(crate) use picture::ServingPicture;
 use render::{Classes, Done, GatewayJob, SidecarJob};
+
+/// Proxies that are rendered together when their streams open at the same time, as after a restart of the zone: several certificates are
+/// issued at once then, and problems looked through once.
+const TOGETHER: usize = 64;
 
 /// Progress of the engine: the newest mark of the global whose effect is in every slot, and the zone's own revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,86 +61,6 @@ pub(crate) struct FollowedMark {
     pub(crate) stored: Mark,
     /// Revision of the zone's own store that has everything up to it.
     pub(crate) local: Revision,
-}
-
-/// Handle of other tasks on the engine.
-#[derive(Clone, Debug)]
-pub(crate) struct Handle {
-    wishes: mpsc::UnboundedSender<Wish>,
-    generated: watch::Receiver<Generated>,
-    picture: watch::Receiver<Arc<ServingPicture>>,
-}
-
-/// Requests of other tasks to the engine.
-#[derive(Debug)]
-enum Wish {
-    /// The first stream of a proxy has opened.
-    Render(ProxyId),
-    /// Progress of the copy of the global that came without any change.
-    Followed(FollowedMark),
-    /// Addresses of host names are others.
-    Resolved(HostAddresses),
-    /// Other endpoints take no connections now, or a proxy has gone.
-    Problems,
-    /// Somebody wants to read the index.
-    Look(Look),
-}
-
-/// A short reading of the index.
-struct Look(Box<dyn FnOnce(&Index) + Send>);
-
-impl fmt::Debug for Look {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Look")
-    }
-}
-
-impl Handle {
-    /// Asks for the configuration of a proxy whose first stream has opened.
-    pub(crate) fn render(&self, id: ProxyId) {
-        // The engine is gone only when the process ends.
-        let _ = self.wishes.send(Wish::Render(id));
-    }
-
-    /// Says how far the copy of the global is.
-    pub(crate) fn followed(&self, followed: FollowedMark) {
-        let _ = self.wishes.send(Wish::Followed(followed));
-    }
-
-    /// Tells the addresses that host names have now.
-    pub(crate) fn resolved(&self, addresses: HostAddresses) {
-        let _ = self.wishes.send(Wish::Resolved(addresses));
-    }
-
-    /// Says that other endpoints take no connections now, or that a proxy has gone.
-    pub(crate) fn look_at_problems(&self) {
-        let _ = self.wishes.send(Wish::Problems);
-    }
-
-    /// Reads the index between two batches. The engine waits meanwhile: whatever takes long is to be done with the
-    /// answer. None when the process ends.
-    pub(crate) async fn look<T: Send + 'static>(
-        &self,
-        read: impl FnOnce(&Index) -> T + Send + 'static,
-    ) -> Option<T> {
-        let (tell, told) = oneshot::channel();
-        let look = Look(Box::new(move |index| {
-            // Whoever asked may have gone away.
-            let _ = tell.send(read(index));
-        }));
-        self.wishes.send(Wish::Look(look)).ok()?;
-        told.await.ok()
-    }
-
-    /// Progress of the engine, now and later.
-    pub(crate) fn generated(&self) -> watch::Receiver<Generated> {
-        self.generated.clone()
-    }
-
-    /// Picture of the proxies that serve or should, now and later.
-    pub(crate) fn picture(&self) -> watch::Receiver<Arc<ServingPicture>> {
-        self.picture.clone()
-    }
 }
 
 /// The engine's own side.
@@ -216,6 +143,7 @@ impl Engine {
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let view = self.store.view();
         let mut feed = self.store.watch(view.revision());
+        self.index.resolve(names::stored(&view));
         self.replace(&view).await;
         let certificates = self.certificates.clone();
         loop {
@@ -250,7 +178,10 @@ impl Engine {
             .changes
             .iter()
             .map(|change| (change.key.clone(), change.after.clone()));
-        let touched = self.index.apply_with(last_good::changed(batch), changes);
+        let mut touched = self.index.apply_with(last_good::changed(batch), changes);
+        touched
+            .sidecars
+            .extend(self.index.lose(local::lost_in(batch)));
         let mut generated = self.generated.borrow().clone();
         generated.local = generated.local.max(batch.revision);
         if let Some(mark) = local::mark_in(batch) {
@@ -288,7 +219,11 @@ impl Engine {
             self.forsake(&id);
         }
         let resources = view.iter().cloned();
-        let touched = self.index.replace_with(last_good::all(view), resources);
+        let mut touched = self.index.replace_with(last_good::all(view), resources);
+        let back = self.index.lost().into_iter().map(|id| (id, false));
+        let lost: BTreeMap<ProxyId, bool> =
+            back.chain(local::lost(view).map(|id| (id, true))).collect();
+        touched.sidecars.extend(self.index.lose(lost));
         self.note_registered(view);
         let stored = local::mark(view);
         let later = self.followed.as_ref();
@@ -301,11 +236,33 @@ impl Engine {
     }
 
     async fn wish(&mut self, wish: Wish) {
+        let mut next = Some(wish);
+        while let Some(wish) = next.take() {
+            next = self.take_in(wish).await;
+        }
+    }
+
+    /// Does what is wished. Returns another wish that has been taken out for it.
+    async fn take_in(&mut self, wish: Wish) -> Option<Wish> {
         let generated = self.generated.borrow().clone();
         match wish {
             // A stream may open before the index has the Dataplane that its proxy has just registered: then the batch
             // that brings it renders it.
-            Wish::Render(id) => self.render(BTreeSet::from([id]), generated).await,
+            Wish::Render(id) => {
+                let mut proxies = BTreeSet::from([id]);
+                let mut other = None;
+                while other.is_none() && proxies.len() < TOGETHER {
+                    match self.wishes.try_recv() {
+                        Ok(Wish::Render(id)) => {
+                            proxies.insert(id);
+                        }
+                        Ok(wish) => other = Some(wish),
+                        Err(_) => break,
+                    }
+                }
+                self.render(proxies, generated).await;
+                return other;
+            }
             Wish::Followed(followed) => {
                 self.followed = Some(followed);
                 self.follow(Touched::default(), generated).await;
@@ -315,8 +272,9 @@ impl Engine {
                 self.follow(touched, generated).await;
             }
             Wish::Problems => self.note_problems(false),
-            Wish::Look(look) => (look.0)(&self.index),
+            Wish::Look(look) => look.at(&self.index),
         }
+        None
     }
 
     async fn follow(&mut self, touched: Touched, mut generated: Generated) {
@@ -380,22 +338,24 @@ impl Engine {
             .as_ref()
             .map_or(Revision::ZERO, |mark| mark.revision);
         let started = Instant::now();
-        let done = self.render_connected(proxies).await;
+        let (wanted, away): (Vec<_>, Vec<_>) =
+            proxies.into_iter().partition(|id| self.slots.wanted(id));
+        // What was wrong with their configuration may be right now, and nobody looks before they are back.
+        let cured = away.iter().filter(|id| self.faults.forget(id)).count() > 0;
+        let done = self.render_connected(wanted).await;
         if !done.is_empty() {
             metrics::rendered(started.elapsed());
         }
         // What is wrong first: whoever hears that a proxy has a revision has heard what is wrong with it.
-        let news = self.note_done(&done);
+        let news = self.note_done(&done) || cured;
         self.note_problems(news);
         self.publish(done, revision);
     }
 
-    /// Renders those of the proxies that anybody waits for: most proxies of a big zone may be connected to other nodes.
-    async fn render_connected(&mut self, proxies: BTreeSet<ProxyId>) -> Vec<Done> {
-        let wanted: Vec<_> = proxies
-            .into_iter()
-            .filter(|id| self.slots.wanted(id))
-            .collect();
+    /// Renders proxies that somebody waits for. Those of a mesh that is not there keep what they have: nothing would be asked of whoever
+    /// connects to them, neither mTLS nor a permission.
+    async fn render_connected(&mut self, mut wanted: Vec<ProxyId>) -> Vec<Done> {
+        wanted.retain(|id| self.index.has_mesh_of(id));
         let state = self.store.view();
         let in_mesh = wanted.iter().filter(|id| self.index.has_mtls(&id.mesh));
         let in_mesh: Vec<ProxyId> = in_mesh.cloned().collect();

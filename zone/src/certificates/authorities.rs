@@ -50,8 +50,16 @@ impl Authorities {
         self.of(view, mesh)?.signer.clone()
     }
 
-    /// Why authorities cannot sign, by mesh.
-    pub(super) fn faults(&self) -> BTreeMap<String, String> {
+    /// Why authorities cannot sign in this state, by mesh. Those with a fault are read again: whoever would need them may be away,
+    /// or need them no more.
+    pub(super) fn faults(&mut self, view: &View) -> BTreeMap<String, String> {
+        let is_there = |mesh: &str| view.get(&ResourceKey::of::<Mesh>("", mesh)).is_some();
+        self.meshes.retain(|mesh, _| is_there(mesh));
+        let at_fault = self.meshes.iter().filter(|(_, one)| one.fault.is_some());
+        let at_fault: Vec<String> = at_fault.map(|(mesh, _)| mesh.clone()).collect();
+        for mesh in &at_fault {
+            self.of(view, mesh);
+        }
         let faults = self.meshes.iter();
         faults
             .filter_map(|(mesh, known)| Some((mesh.clone(), known.fault.clone()?)))

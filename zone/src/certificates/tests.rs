@@ -159,7 +159,7 @@ async fn a_broken_authority_is_told_with_its_secret_and_costs_no_proxy_its_certi
     let old = id("demo", "gw");
     let new = id("demo", "gw-2");
     let first = certificates.identity(&state.view(), &old).unwrap();
-    assert!(certificates.faults().is_empty());
+    assert!(certificates.faults(&state.view()).is_empty());
 
     state
         .secret("demo", "demo.ca-builtin-key-ca-1", "not a key")
@@ -169,7 +169,7 @@ async fn a_broken_authority_is_told_with_its_secret_and_costs_no_proxy_its_certi
     let view = state.view();
     assert_eq!(certificates.identity(&view, &old), Some(first));
     assert_eq!(certificates.identity(&view, &new), None);
-    let faults = certificates.faults();
+    let faults = certificates.faults(&view);
     assert!(
         faults["demo"].starts_with("Secret demo/demo.ca-builtin-key-ca-1 is no"),
         "{faults:?}"
@@ -177,7 +177,7 @@ async fn a_broken_authority_is_told_with_its_secret_and_costs_no_proxy_its_certi
 
     state.mesh("demo", "24h").await;
     assert!(certificates.identity(&state.view(), &new).is_some());
-    assert!(certificates.faults().is_empty());
+    assert!(certificates.faults(&state.view()).is_empty());
     state.store.shutdown().await;
 }
 
@@ -194,7 +194,13 @@ async fn a_secret_that_has_not_arrived_is_named() {
             .identity(&state.view(), &id("m", "gw"))
             .is_none()
     );
-    assert_eq!(certificates.faults()["m"], "Secret m/a is not there");
+    let faults = || certificates.faults(&state.view());
+    assert_eq!(faults()["m"], "Secret m/a is not there");
+    // Nobody asks for a certificate any more.
+    state.secret("m", "a", "no certificate").await;
+    assert!(faults()["m"].starts_with("Secret m/b is not there yet"));
+    state.write("type: Mesh\nname: m").await;
+    assert!(faults().is_empty(), "mTLS is off");
     state.store.shutdown().await;
 }
 

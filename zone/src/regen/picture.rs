@@ -63,7 +63,7 @@ impl Engine {
         for endpoint in &gone {
             self.backends.forget(endpoint);
         }
-        let mut authorities = self.certificates.faults();
+        let mut authorities = self.certificates.faults(&self.store.view());
         // Without proxies of a mesh the zone needs no keys of it, and may not have them any more.
         authorities.retain(|mesh, _| self.index.has_proxies(mesh));
         let sources = ProblemSources {
@@ -71,6 +71,7 @@ impl Engine {
             overshadowed: self.index.overshadowed().cloned().collect(),
             contested: self.index.contested(|id| self.slots.wanted(id)),
             authorities,
+            without_mesh: self.without_mesh(),
             unreached,
         };
         if !news && sources == self.problems {
@@ -93,6 +94,17 @@ impl Engine {
             }
             changed
         });
+    }
+
+    /// The first connected proxy of each mesh that is not there.
+    fn without_mesh(&self) -> Vec<ProxyId> {
+        if !self.index.lacks_a_mesh() {
+            return Vec::new();
+        }
+        let mut connected = self.slots.all();
+        connected.retain(|id| !self.index.has_mesh_of(id));
+        connected.dedup_by(|next, first| next.mesh == first.mesh);
+        connected
     }
 
     /// Proxies beside applications that have registered are missed until they come back, also after a restart.

@@ -1,12 +1,12 @@
-use torii_api::change::create;
+use torii_api::change::{copy, remove};
 use torii_render::Program;
-use torii_resource::Stamp;
+use torii_resource::ResourceKey;
+use torii_resource::kinds::{Mesh, MeshGateway};
 use torii_runtime::clock;
 
 use super::*;
-use crate::admission::parse_resource;
 use crate::process::ProxyProcess;
-use crate::testing::{TestZone, gateway, id, proven, token};
+use crate::testing::{TestZone, gateway, id, proven, resource, token};
 
 fn marked(mark: &str, stored: &str, local: Revision) -> Wish {
     Wish::Followed(FollowedMark {
@@ -20,24 +20,9 @@ fn marked(mark: &str, stored: &str, local: Revision) -> Wish {
 #[tokio::test]
 async fn the_newest_mark_counts_until_the_store_has_another() {
     let zone = TestZone::following().await;
-    let parsed = parse_resource(&gateway("gw", "edge"), &id("gw")).unwrap();
-    let dataplane = Resource {
-        key: id("gw").key(),
-        labels: parsed.labels,
-        spec: parsed.spec,
-        created: Stamp::default(),
-        modified: Stamp::default(),
-    };
-    zone.commit(vec![create(dataplane)], None).await;
-    let (store, slots) = (zone.store.clone(), Slots::default());
-    let certificates = ProxyCertificates::new(clock::now);
-    let (mut engine, handle) = Engine::new(
-        "east",
-        store,
-        slots.clone(),
-        certificates,
-        Backends::default(),
-    );
+    write(&zone, &gateway("gw", "edge")).await;
+    let slots = Slots::default();
+    let (mut engine, handle) = engine(&zone, &slots);
     let (proxy, process) = (proven("gw", &token("gw")), ProxyProcess::default());
     let reached = || {
         handle
@@ -85,13 +70,106 @@ async fn the_newest_mark_counts_until_the_store_has_another() {
 async fn a_proxy_whose_dataplane_was_deleted_unseen_connects_again() {
     let zone = TestZone::following().await;
     let slots = Slots::default();
-    let certificates = ProxyCertificates::new(clock::now);
-    let (store, backends) = (zone.store.clone(), Backends::default());
-    let (mut engine, _handle) = Engine::new("east", store, slots.clone(), certificates, backends);
+    let (mut engine, _handle) = engine(&zone, &slots);
     let (proxy, process) = (proven("gw", &token("gw")), ProxyProcess::default());
     let stream = slots.open(&proxy, Program::default(), &process).unwrap();
     assert!(stream.desired.has_changed().is_ok());
     engine.replace(&zone.store.view()).await;
     assert!(stream.desired.has_changed().is_err(), "it goes on");
+    zone.end().await;
+}
+
+/// Writes a document; the next view has it.
+async fn write(zone: &TestZone, yaml: &str) {
+    let resource = resource(yaml);
+    let stored = zone.store.view().get(&resource.key).cloned();
+    let change = copy(resource, stored.as_deref()).unwrap();
+    zone.commit(vec![change], None).await;
+}
+
+fn engine(zone: &TestZone, slots: &Slots) -> (Engine, Handle) {
+    let certificates = ProxyCertificates::new(clock::now);
+    let (store, backends) = (zone.store.clone(), Backends::default());
+    Engine::new("east", store, slots.clone(), certificates, backends)
+}
+
+/// Without its Mesh an application would take requests of anybody, in plain text.
+#[tokio::test]
+async fn proxies_whose_mesh_vanishes_keep_what_they_have() {
+    let zone = TestZone::following().await;
+    write(&zone, &gateway("gw", "edge")).await;
+    let slots = Slots::default();
+    let (mut engine, handle) = engine(&zone, &slots);
+    let (proxy, process) = (proven("gw", &token("gw")), ProxyProcess::default());
+    let stream = slots.open(&proxy, Program::default(), &process).unwrap();
+    engine.replace(&zone.store.view()).await;
+    let served = || stream.desired.borrow().clone().unwrap();
+    let before = served();
+
+    let mesh = ResourceKey::of::<Mesh>("", "default");
+    let mesh = zone.store.view().get(&mesh).cloned().unwrap();
+    zone.commit(vec![remove(&mesh)], None).await;
+    engine.replace(&zone.store.view()).await;
+    assert!(Arc::ptr_eq(&before, &served()));
+    let told = handle.picture().borrow().problems.clone();
+    assert_eq!((&*told[0].kind, &*told[0].name), ("Mesh", "default"));
+
+    write(&zone, "{type: Mesh, name: default}").await;
+    engine.replace(&zone.store.view()).await;
+    assert!(!Arc::ptr_eq(&before, &served()));
+    assert!(handle.picture().borrow().problems.is_empty());
+    zone.end().await;
+}
+
+/// Nobody looks whether it is still so: its configuration is made when it is back.
+#[tokio::test]
+async fn what_was_wrong_with_a_gateway_that_is_away_is_forgotten_when_it_may_be_right() {
+    let zone = TestZone::following().await;
+    write(&zone, &gateway("gw", "edge")).await;
+    let listens = "{type: MeshGateway, name: gw, selectors: [{match: {kuma.io/service: edge}}], conf: {listeners: [{port: 443, protocol: \
+                   HTTPS, tls: {mode: TERMINATE, certificates: [{secret: nowhere}]}}]}}";
+    write(&zone, listens).await;
+    let slots = Slots::default();
+    let (mut engine, handle) = engine(&zone, &slots);
+    let (proxy, process) = (proven("gw", &token("gw")), ProxyProcess::default());
+    let stream = slots.open(&proxy, Program::default(), &process).unwrap();
+    engine.replace(&zone.store.view()).await;
+    let problems = || handle.picture().borrow().problems.clone();
+    let named = |text: &str| problems().iter().any(|one| one.reason.contains(text));
+    assert!(named("nowhere"), "{:?}", problems());
+    drop(stream);
+    engine.wish(Wish::Problems).await;
+    assert!(named("nowhere"), "nothing has changed");
+
+    let listens = ResourceKey::of::<MeshGateway>("default", "gw");
+    let listens = zone.store.view().get(&listens).cloned().unwrap();
+    zone.commit(vec![remove(&listens)], None).await;
+    engine.replace(&zone.store.view()).await;
+    assert!(!named("nowhere"), "{:?}", problems());
+    zone.end().await;
+}
+
+#[tokio::test]
+async fn proxies_that_come_back_together_are_served_together() {
+    let zone = TestZone::following().await;
+    let slots = Slots::default();
+    let (mut engine, handle) = engine(&zone, &slots);
+    let mut streams = Vec::new();
+    for name in ["a", "b", "c"] {
+        write(&zone, &gateway(name, "edge")).await;
+        let (proxy, process) = (proven(name, &token(name)), ProxyProcess::default());
+        streams.push((proxy, process));
+    }
+    engine.replace(&zone.store.view()).await;
+    let open = |(proxy, process)| slots.open(proxy, Program::default(), process).unwrap();
+    let streams: Vec<_> = streams
+        .iter()
+        .map(|(one, other)| open((one, other)))
+        .collect();
+    for name in ["b", "c"] {
+        handle.render(id(name));
+    }
+    engine.wish(Wish::Render(id("a"))).await;
+    assert!(streams.iter().all(|one| one.desired.borrow().is_some()));
     zone.end().await;
 }

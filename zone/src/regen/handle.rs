@@ -1,0 +1,96 @@
+//! What other tasks ask of the engine, and see of it.
+
+use std::fmt;
+use std::sync::Arc;
+
+use tokio::sync::{mpsc, oneshot, watch};
+
+use torii_mesh::{HostAddresses, Index, ProxyId};
+
+use super::{FollowedMark, Generated, ServingPicture};
+
+/// Handle of other tasks on the engine.
+#[derive(Clone, Debug)]
+pub(crate) struct Handle {
+    pub(super) wishes: mpsc::UnboundedSender<Wish>,
+    pub(super) generated: watch::Receiver<Generated>,
+    pub(super) picture: watch::Receiver<Arc<ServingPicture>>,
+}
+
+/// Requests of other tasks to the engine.
+#[derive(Debug)]
+pub(super) enum Wish {
+    /// The first stream of a proxy has opened.
+    Render(ProxyId),
+    /// Progress of the copy of the global that came without any change.
+    Followed(FollowedMark),
+    /// Addresses of host names are others.
+    Resolved(HostAddresses),
+    /// Other endpoints take no connections now, or a proxy has gone.
+    Problems,
+    /// Somebody wants to read the index.
+    Look(Look),
+}
+
+/// A short reading of the index.
+pub(super) struct Look(Box<dyn FnOnce(&Index) + Send>);
+
+impl Look {
+    pub(super) fn at(self, index: &Index) {
+        (self.0)(index);
+    }
+}
+
+impl fmt::Debug for Look {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Look")
+    }
+}
+
+impl Handle {
+    /// Asks for the configuration of a proxy whose first stream has opened.
+    pub(crate) fn render(&self, id: ProxyId) {
+        // The engine is gone only when the process ends.
+        let _ = self.wishes.send(Wish::Render(id));
+    }
+
+    /// Says how far the copy of the global is.
+    pub(crate) fn followed(&self, followed: FollowedMark) {
+        let _ = self.wishes.send(Wish::Followed(followed));
+    }
+
+    /// Tells the addresses that host names have now.
+    pub(crate) fn resolved(&self, addresses: HostAddresses) {
+        let _ = self.wishes.send(Wish::Resolved(addresses));
+    }
+
+    /// Says that other endpoints take no connections now, or that a proxy has gone.
+    pub(crate) fn look_at_problems(&self) {
+        let _ = self.wishes.send(Wish::Problems);
+    }
+
+    /// Reads the index between two batches. The engine waits meanwhile: whatever takes long is to be done with the
+    /// answer. None when the process ends.
+    pub(crate) async fn look<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Index) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (tell, told) = oneshot::channel();
+        let look = Look(Box::new(move |index| {
+            // Whoever asked may have gone away.
+            let _ = tell.send(read(index));
+        }));
+        self.wishes.send(Wish::Look(look)).ok()?;
+        told.await.ok()
+    }
+
+    /// Progress of the engine, now and later.
+    pub(crate) fn generated(&self) -> watch::Receiver<Generated> {
+        self.generated.clone()
+    }
+
+    /// Picture of the proxies that serve or should, now and later.
+    pub(crate) fn picture(&self) -> watch::Receiver<Arc<ServingPicture>> {
+        self.picture.clone()
+    }
+}
