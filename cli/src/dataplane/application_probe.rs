@@ -18,36 +18,42 @@ use super::socket::exchange;
 /// Timeout of the application's answer; whoever asks gives up before that.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A port and a path of an application that anybody may ask for: `8080/health`.
+/// A port and a path of an application that anybody may ask for: `8080/health`; or a port alone, `5432`, of which anybody may know whether it takes
+/// connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ApplicationProbe {
     port: u16,
-    path: PathAndQuery,
+    path: Option<PathAndQuery>,
 }
 
 impl FromStr for ApplicationProbe {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let form = || format!("{text:?} is not of the form PORT/PATH, e.g. 8080/health");
-        let (port, path) = text.split_once('/').ok_or_else(form)?;
+        let form = || format!("{text:?} is not of the form PORT/PATH, e.g. 8080/health, or PORT");
+        let (port, path) = match text.split_once('/') {
+            Some((port, path)) => (port, Some(format!("/{path}"))),
+            None => (text, None),
+        };
         let port = port.parse().ok().filter(|port| *port > 0);
+        let path = path.map(|path| path.parse()).transpose();
         Ok(Self {
             port: port.ok_or_else(form)?,
-            path: format!("/{path}").parse().map_err(|_| form())?,
+            path: path.map_err(|_| form())?,
         })
     }
 }
 
 impl ApplicationProbe {
-    /// Whether a request for `/8080/health` means this.
+    /// Whether a request for `/8080/health`, or for `/5432`, means this.
     pub(super) fn is_asked(&self, asked: &PathAndQuery) -> bool {
         let rest = asked.as_str().strip_prefix('/');
         let rest = rest.and_then(|rest| rest.strip_prefix(&self.port.to_string()));
-        rest == Some(self.path.as_str())
+        rest == Some(self.path.as_ref().map_or("", PathAndQuery::as_str))
     }
 
-    /// Asks the application, and returns the status of its answer without the body; 502 or 504: there is none.
+    /// Asks the application, and returns the status of its answer without the body; 502 or 504: there is none. Without a path a connection is answer
+    /// enough.
     pub(super) async fn ask(&self, machine: SocketAddr, headers: HeaderMap) -> StatusCode {
         let address = SocketAddr::new(machine.ip(), self.port);
         let answered = tokio::time::timeout(PATIENCE, self.answer(address, headers)).await;
@@ -59,13 +65,17 @@ impl ApplicationProbe {
     }
 
     async fn answer(&self, address: SocketAddr, headers: HeaderMap) -> io::Result<StatusCode> {
+        let connection = connect(address).await?;
+        let Some(path) = &self.path else {
+            return Ok(StatusCode::OK);
+        };
         let mut request = Request::builder()
             .method(Method::GET)
-            .uri(self.path.as_str())
+            .uri(path.as_str())
             .body(Empty::<Bytes>::new())
             .map_err(io::Error::other)?;
         *request.headers_mut() = headers;
-        let answer = exchange(connect(address).await?, request).await?;
+        let answer = exchange(connection, request).await?;
         Ok(answer.status())
     }
 }
@@ -130,8 +140,22 @@ mod tests {
         ] {
             assert!(!is_asked(other), "{other}");
         }
-        for wrong in ["health", "0/health", "/health", "x/health", "8080/a b"] {
+        for wrong in ["health", "0", "0/health", "/health", "x/health", "8080/a b"] {
             assert!(wrong.parse::<ApplicationProbe>().is_err(), "{wrong}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_port_alone_says_whether_somebody_listens() {
+        let application = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let machine = application.local_addr().unwrap();
+        let port = machine.port();
+        let probe: ApplicationProbe = port.to_string().parse().unwrap();
+        assert!(probe.is_asked(&format!("/{port}").parse().unwrap()));
+        assert!(!probe.is_asked(&format!("/{port}/").parse().unwrap()));
+        assert_eq!(probe.ask(machine, HeaderMap::new()).await, StatusCode::OK);
+        drop(application);
+        let answer = probe.ask(machine, HeaderMap::new()).await;
+        assert_eq!(answer, StatusCode::BAD_GATEWAY);
     }
 }

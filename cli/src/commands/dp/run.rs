@@ -173,7 +173,8 @@ pub(super) struct Run {
     #[arg(long, value_name = "IP:PORT", env = "TORII_DP_READINESS_ADDRESS", value_parser = readiness_address)]
     readiness_address: Option<SocketAddr>,
 
-    /// Tell there too what applications say past the mesh: GET /8080/health asks port 8080 for /health (repeatable)
+    /// Tell there too what applications say past the mesh: GET /8080/health asks port 8080 for /health; with PORT alone GET /5432 says whether
+    /// that port takes connections (repeatable)
     #[arg(
         long = "application-probe",
         value_name = "PORT/PATH",

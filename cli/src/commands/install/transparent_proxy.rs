@@ -30,7 +30,7 @@ Examples:
   torii install transparent-proxy --redirect-inbound=false     beside an API gateway, which listens itself
   torii uninstall transparent-proxy";
 
-/// Inbound ports that are reached directly whatever the flags say: ssh, those of Torii's own planes, and the one at which a proxy says
+/// Inbound ports that are reached directly unless a flag says otherwise: ssh, those of Torii's own planes, and the one at which a proxy says
 /// whether it serves.
 const OWN_PORTS: &str = "22,5678,5680-5682,5685-5686,9902";
 
@@ -74,6 +74,10 @@ pub(super) struct TransparentProxy {
     /// Ports of this machine that are reached directly, besides 22 and Torii's own
     #[arg(long, value_name = "PORTS", value_delimiter = ',')]
     exclude_inbound_ports: Vec<PortSpan>,
+
+    /// Spare no ports but those that are named here: for a pod, whose port 22 is an application's
+    #[arg(long)]
+    all_inbound_ports: bool,
 
     /// Addresses and networks that reach this machine directly
     #[arg(long, value_name = "NETWORKS", value_delimiter = ',', value_parser = network)]
@@ -169,8 +173,12 @@ impl TransparentProxy {
                 self.user
             ))
         })?;
-        let mut inbound_ports = torii_redirect::port_spans(OWN_PORTS)
-            .map_err(|error| Failure::Other(error.to_string()))?;
+        let mut inbound_ports = if self.all_inbound_ports {
+            Vec::new()
+        } else {
+            torii_redirect::port_spans(OWN_PORTS)
+                .map_err(|error| Failure::Other(error.to_string()))?
+        };
         inbound_ports.extend(&self.exclude_inbound_ports);
         Ok(Redirection {
             proxy,
@@ -213,4 +221,31 @@ fn network(text: &str) -> Result<IpNet, String> {
     address.or_else(|_| text.parse()).map_err(|_| {
         format!("{text:?} is neither an address, as 10.0.0.1, nor a network, as 10.0.0.0/8")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Words {
+        #[command(flatten)]
+        install: TransparentProxy,
+    }
+
+    /// Guards services on port 22 of pods, such as those of Git: a client's proxy speaks mTLS to them.
+    #[test]
+    fn a_pod_has_no_ports_of_its_machine() {
+        let spared = |more: &[&str]| {
+            let words = ["torii", "--user=5678", "--exclude-inbound-ports=9902"];
+            let words = Words::parse_from(words.iter().chain(more));
+            let redirection = words.install.redirection(&LocalMachine::look());
+            redirection.ok().unwrap().spared.inbound_ports
+        };
+        let spans = |text: &str| torii_redirect::port_spans(text).unwrap();
+        assert_eq!(spared(&[]), spans(&format!("{OWN_PORTS},9902")));
+        assert_eq!(spared(&["--all-inbound-ports"]), spans("9902"));
+    }
 }

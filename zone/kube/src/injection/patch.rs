@@ -198,6 +198,8 @@ impl Addition<'_> {
         let mut arguments = vec![
             format!("--user={USER}"),
             format!("--redirect-inbound={inbound}"),
+            // No port of a pod is a machine's own.
+            "--all-inbound-ports".to_owned(),
             format!("--redirect-inbound-port={INBOUND}"),
             format!("--redirect-outbound-port={OUTBOUND}"),
         ];
@@ -205,29 +207,47 @@ impl Addition<'_> {
         // A zone takes blanks behind commas, and `torii install` takes none.
         let range = range.map(|range| range.replace(' ', ""));
         arguments.extend(range.map(|range| format!("--vip-range={range}")));
-        let ports = |way: &str| {
-            let key = format!("traffic.kuma.io/exclude-{way}-ports");
-            let list = annotations
-                .get(&key)
-                .map(String::as_str)
-                .unwrap_or_default();
-            let is_list = list
-                .chars()
-                .all(|c| c.is_ascii_digit() || matches!(c, ',' | '-'));
-            is_list
-                .then(|| list.to_owned())
-                .ok_or_else(|| format!("{key} is {list:?}: it must be ports, e.g. 443,8000-8100"))
+        let said = |what: &str, is_good: fn(char) -> bool, form: &str| {
+            let key = format!("traffic.kuma.io/exclude-{what}");
+            let text = annotations.get(&key).map(String::as_str);
+            let text: String = text.unwrap_or_default().split_whitespace().collect();
+            text.chars()
+                .all(is_good)
+                .then_some(text)
+                .ok_or_else(|| format!("{key} must be {form}"))
         };
-        let mut inbound_ports = READINESS_PORT.to_string();
-        let more = ports("inbound")?;
-        if !more.is_empty() {
-            inbound_ports = format!("{inbound_ports},{more}");
-        }
-        arguments.push(format!("--exclude-inbound-ports={inbound_ports}"));
-        let outbound_ports = ports("outbound")?;
-        if !outbound_ports.is_empty() {
-            arguments.push(format!("--exclude-outbound-ports={outbound_ports}"));
-        }
+        let is_of_ports = |c: char| c.is_ascii_digit() || matches!(c, ',' | '-');
+        let is_of_networks = |c: char| c.is_ascii_hexdigit() || matches!(c, '.' | ':' | '/' | ',');
+        let is_of_users = |c: char| c.is_ascii_alphanumeric() || "*,-:;".contains(c);
+        let (ports, networks) = (
+            "ports, e.g. 443,8000-8100",
+            "addresses and networks, e.g. 10.0.0.0/8",
+        );
+        let mut excluded = vec![
+            ("inbound-ports", READINESS_PORT.to_string()),
+            ("inbound-ports", said("inbound-ports", is_of_ports, ports)?),
+            (
+                "outbound-ports",
+                said("outbound-ports", is_of_ports, ports)?,
+            ),
+            (
+                "inbound-ips",
+                said("inbound-ips", is_of_networks, networks)?,
+            ),
+            (
+                "outbound-ips",
+                said("outbound-ips", is_of_networks, networks)?,
+            ),
+        ];
+        const USERS: &str = "outbound-ports-for-uids";
+        let users = said(
+            USERS,
+            is_of_users,
+            "of the form tcp:443:1000, several with ;",
+        )?;
+        excluded.extend(users.split(';').map(|users| (USERS, users.to_owned())));
+        let excluded = excluded.into_iter().filter(|(_, list)| !list.is_empty());
+        arguments.extend(excluded.map(|(what, list)| format!("--exclude-{what}={list}")));
         Ok(json!({
             "name": "kuma-init",
             "image": self.settings.image,

@@ -17,7 +17,7 @@ const PLACES: [&str; 5] = [
 /// Probes that are led past the proxy, and warnings about those that go through it all the same.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct LedProbes {
-    /// `PORT/PATH` of each question.
+    /// `PORT/PATH` of each question; `PORT` when a connection is the answer.
     pub(super) allowed: Vec<String>,
     pub(super) warnings: Vec<String>,
 }
@@ -39,12 +39,21 @@ pub(super) fn lead(lists: [&mut Value; 2]) -> LedProbes {
                     ports.find(|port| port["name"] == name)?["containerPort"].as_u64()
                 }
             };
-            let asked = &probe["httpGet"];
+            let (asked, connected) = (&probe["httpGet"], &probe["tcpSocket"]);
             let is_plain = asked["host"].is_null() && asked["scheme"] != "HTTPS";
-            if let Some(port) = port(&asked["port"]).filter(|_| is_plain) {
+            let allowed = if let Some(port) = port(&asked["port"]).filter(|_| is_plain) {
                 let path = asked["path"].as_str().unwrap_or("/");
                 let slash = if path.starts_with('/') { "" } else { "/" };
-                let allowed = format!("{port}{slash}{path}");
+                Some(format!("{port}{slash}{path}"))
+            } else {
+                // The proxy takes every connection, whether somebody listens behind it or not.
+                let port = port(&connected["port"]).filter(|_| connected["host"].is_null());
+                port.map(|port| port.to_string())
+            };
+            if let Some(allowed) = allowed {
+                if let Some(probe) = probe.as_object_mut() {
+                    probe.remove("tcpSocket");
+                }
                 probe["httpGet"]["path"] = format!("/{allowed}").into();
                 probe["httpGet"]["port"] = json!(READINESS_PORT);
                 if !led.allowed.contains(&allowed) {

@@ -138,6 +138,21 @@ fn the_node_asks_applications_past_the_proxy_as_far_as_it_can() {
 }
 
 #[test]
+fn whether_a_port_takes_connections_is_asked_past_the_proxy_which_takes_all() {
+    let (pod, warnings) = patched(&pod(|pod| {
+        let web = &mut pod["spec"]["containers"][0];
+        web["readinessProbe"] = json!({ "tcpSocket": { "port": "http" }, "periodSeconds": 2 });
+    }));
+    assert_eq!(
+        pod["spec"]["containers"][0]["readinessProbe"],
+        json!({ "httpGet": { "port": 9902, "path": "/8080" }, "periodSeconds": 2 })
+    );
+    let proxy = pod["spec"]["initContainers"][1]["args"].to_string();
+    assert!(proxy.contains(r#""--application-probe=8080""#), "{proxy}");
+    assert!(warnings.is_empty());
+}
+
+#[test]
 fn sidecars_of_a_pod_are_asked_past_the_proxy_too() {
     let (pod, _) = patched(&pod(|pod| {
         let probe = json!({ "httpGet": { "port": 9000, "path": "/started" } });
@@ -152,6 +167,29 @@ fn sidecars_of_a_pod_are_asked_past_the_proxy_too() {
         proxy.contains("--application-probe=9000/started"),
         "{proxy}"
     );
+}
+
+#[test]
+fn what_a_pod_wants_to_reach_directly_is_said_where_its_traffic_is_led() {
+    let (pod, _) = patched(&pod(|pod| {
+        pod["metadata"]["annotations"] = json!({
+            "traffic.kuma.io/exclude-inbound-ports": "9100, 9200",
+            "traffic.kuma.io/exclude-outbound-ips": "169.254.169.254,fd00::/8",
+            "traffic.kuma.io/exclude-outbound-ports-for-uids": "tcp:443:1000;udp:*:101",
+        });
+    }));
+    let arguments = pod["spec"]["initContainers"][0]["args"].as_array().unwrap();
+    let excluded = arguments
+        .iter()
+        .filter_map(|argument| argument.as_str()?.strip_prefix("--exclude-"));
+    let wanted = [
+        "inbound-ports=9902",
+        "inbound-ports=9100,9200",
+        "outbound-ips=169.254.169.254,fd00::/8",
+        "outbound-ports-for-uids=tcp:443:1000",
+        "outbound-ports-for-uids=udp:*:101",
+    ];
+    assert_eq!(excluded.collect::<Vec<_>>(), wanted);
 }
 
 #[test]
@@ -206,6 +244,7 @@ fn what_cannot_be_is_refused_with_the_reason() {
         ("kuma.io/container-patches", "a"),
         ("kuma.io/sidecar-drain-time", "soon"),
         ("traffic.kuma.io/exclude-inbound-ports", "http"),
+        ("traffic.kuma.io/exclude-outbound-ips", "example.com"),
     ] {
         assert!(annotated(key, value).contains(key), "{key}");
     }
