@@ -38,8 +38,8 @@ controlPlane:
     kdsZoneClient:
       secretName: ""
 
-  # Mode global: 1, 3 or 5 nodes. Three go on when one is lost. Mode zone: one leads, and another takes over when it is gone,
-  # also while the global is away.
+  # Mode standalone: one. Mode global: 1, 3 or 5 nodes. Three go on when one is lost. Mode zone: one leads, and another takes over when it is
+  # gone, also while the global is away.
   replicas: 1
   # For fewer nodes than there are: say true once `torii global members remove` has taken out those that go.
   nodesRemoved: false

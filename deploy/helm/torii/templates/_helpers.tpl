@@ -76,6 +76,14 @@ readinessProbe:
   timeoutSeconds: 5
 {{- end }}
 
+{{/* The whole seconds of a length of time such as 1m30s. */}}
+{{- define "torii.seconds" -}}
+{{- $hours := regexFind "[0-9]+h" . | trimSuffix "h" | int -}}
+{{- $minutes := regexFind "[0-9]+m([0-9]|$)" . | regexFind "[0-9]+" | int -}}
+{{- $seconds := regexFind "[0-9]+s" . | trimSuffix "s" | int -}}
+{{ add (mul 3600 $hours) (mul 60 $minutes) $seconds }}
+{{- end }}
+
 {{- define "torii.env" -}}
 - name: POD_NAME
   valueFrom: { fieldRef: { fieldPath: metadata.name } }

@@ -1,7 +1,10 @@
 {{- $name := include "torii.plane" . }}
 {{- $mode := include "torii.mode" . }}
 {{- $plane := .Values.controlPlane }}
-{{- $nodes := ternary 1 (int $plane.replicas) (eq $mode "standalone") }}
+{{- $nodes := int $plane.replicas }}
+{{- if and (eq $mode "standalone") (gt $nodes 1) }}
+{{- fail (printf "controlPlane.replicas is %d: mode standalone is one pod; a global with three nodes and a zone with two pods are installed each by itself (mode=global, mode=zone)" $nodes) }}
+{{- end }}
 {{- if and (eq $mode "global") (not (has $nodes (list 1 3 5))) }}
 {{- fail (printf "controlPlane.replicas is %d: a global has 1, 3 or 5 nodes" $nodes) }}
 {{- end }}
@@ -189,11 +192,11 @@ spec:
           command: [sh, /scripts/kube.sh]
           args:
             {{- if gt $nodes 1 }}
-            {{- $others := list }}
-            {{- range $node := untilStep 1 $nodes 1 }}
-            {{- $others = append $others (printf "%s-%d" $name $node) }}
+            {{- $all := list }}
+            {{- range $node := until $nodes }}
+            {{- $all = append $all (printf "%s-%d" $name $node) }}
             {{- end }}
-            - --global-nodes={{ join "," $others }}
+            - --global-nodes={{ join "," $all }}
             {{- end }}
           {{- else }}
           command: [torii-kube, run]

@@ -16,7 +16,9 @@
 {{- $address := required "ingress.advertisedAddress: where other zones connect to" $proxy.advertisedAddress }}
 {{- $networking = merge (dict "advertisedAddress" $address "advertisedPort" (int $proxy.advertisedPort)) $networking }}
 {{- end }}
-{{- $resource := dict "type" (ternary "ZoneIngress" "ZoneEgress" (eq $kind "ingress")) "name" "$(POD_NAME)" "networking" $networking }}
+{{- /* `torii-kube` takes it away when its pod was lost: the zone alone cannot tell that from one that is cut off. */}}
+{{- $labels := dict "torii.io/pod-of" (printf "%v.%s" $.Values.controlPlane.zone $.Release.Namespace) }}
+{{- $resource := dict "type" (ternary "ZoneIngress" "ZoneEgress" (eq $kind "ingress")) "name" "$(POD_NAME)" "labels" $labels "networking" $networking }}
 {{- $selector := dict "app" (printf "%s-%s" $name $kind) "app.kubernetes.io/instance" $.Release.Name }}
 ---
 apiVersion: apps/v1
@@ -37,10 +39,13 @@ spec:
         {{- toYaml $selector | nindent 8 }}
         {{- include "torii.labels" $ | nindent 8 }}
         kuma.io/sidecar-injection: disabled
+      annotations:
+        kuma.io/{{ $kind }}: enabled
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 50
+      # Its farewell, what it drains, and the end of Envoy.
+      terminationGracePeriodSeconds: {{ include "torii.seconds" $proxy.drainTime | int | add 20 }}
       securityContext: {{- include "torii.podSecurity" $ | nindent 8 }}
       {{- with $.Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
