@@ -4,6 +4,7 @@
 //! of `kube`. What it decides is pure; how things are sent is in one place.
 
 mod api;
+mod authority;
 mod conditions;
 mod config;
 pub mod crds;

@@ -6,16 +6,16 @@ use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use futures::FutureExt as _;
-use k8s_openapi::api::core::v1::{Namespace, Secret};
-use serde_json::{Value, json};
+use k8s_openapi::api::core::v1::Namespace;
+use serde_json::Value;
 use tokio::task::JoinSet;
+use torii_resource::Descriptor;
 use torii_runtime::{Backoff, Blocker, Readiness, ServeOptions, Shutdown, TaskRule, Tasks};
 use torii_telemetry::{LogError, Metrics, MetricsError, diagnostics};
 
 use crate::api::{self, ClusterApi, Collection, ConnectError};
+use crate::authority;
 use crate::config::KubeFlags;
 use crate::documents::{self, ClusterHome, Documents};
 use crate::events::EventBook;
@@ -24,8 +24,7 @@ use crate::instance::{self, GatewaySettings, Keeping};
 use crate::lease::Leadership;
 use crate::nodes;
 use crate::plane::ReachedPlane;
-use crate::pods::{self, PodKeeping};
-use crate::proxy::CA;
+use crate::pods::{self, PodKeeping, PodOrigin};
 use crate::webhook::{self, Injector, Judge, Trust};
 
 /// Name of the Lease of whoever works.
@@ -125,6 +124,7 @@ async fn work(
             None => {
                 let judge = Judge {
                     mode: planes.plane.status.mode(),
+                    beside: planes.zone.as_ref().map(|zone| zone.status.mode()),
                     gateways: planes.zone().is_some(),
                     home: home.clone(),
                 };
@@ -138,7 +138,7 @@ async fn work(
         blocker.clear();
         tokio::select! {
             never = lead(&flags, &api, (&planes, &home), authority.as_deref(), &mut leadership) => match never {},
-            () = planes.lost() => tracing::warn!("the control plane is away: another replica may work"),
+            () = planes.lost() => tracing::warn!("the control plane is away, or does not know us any more: another replica may work"),
         }
         leadership.release().await;
         listens = Some(authority);
@@ -170,16 +170,44 @@ impl Planes {
             .or_else(|| Some(&self.plane).filter(is_zone))
     }
 
-    /// Returns when the plane has not answered for a while.
+    /// The kinds that each of them takes. A global takes no Dataplanes, for one: a zone in the same pod does.
+    fn takers(&self) -> Vec<(&ReachedPlane, Vec<&'static Descriptor>)> {
+        let zone = self.zone.as_ref().map(|zone| (zone, zone.status.mode()));
+        let mode = self.plane.status.mode();
+        let is_zones = |kind: &&Descriptor| {
+            let beside = zone.as_ref().map(|(_, mode)| mode);
+            documents::taker(kind, &mode, beside) != &mode
+        };
+        let (zones, own): (Vec<_>, Vec<_>) = documents::kinds().partition(is_zones);
+        let beside = zone.as_ref().map(|(zone, _)| (*zone, zones));
+        [(&self.plane, own)].into_iter().chain(beside).collect()
+    }
+
+    /// Returns when the plane has not answered for a while, or one of them does not know our token any more: whoever reaches them anew gets another.
     async fn lost(&self) {
         let mut answered = tokio::time::Instant::now();
         while answered.elapsed() < LOST {
             tokio::time::sleep(ASKED).await;
-            let asked = tokio::time::timeout(ASKED, self.plane.plane.is_there());
-            if asked.await.is_ok_and(|is_there| is_there) {
-                answered = tokio::time::Instant::now();
+            let beside = async {
+                match &self.zone {
+                    Some(zone) => answers(zone).await,
+                    None => Some(true),
+                }
+            };
+            match tokio::join!(answers(&self.plane), beside) {
+                (None, _) | (_, None) => return,
+                (Some(true), _) => answered = tokio::time::Instant::now(),
+                (Some(false), _) => {}
             }
         }
+    }
+}
+
+/// Returns whether a plane answers; `None`: it does, and does not know our token.
+async fn answers(reached: &ReachedPlane) -> Option<bool> {
+    match tokio::time::timeout(ASKED, reached.plane.greet()).await {
+        Ok(Err(error)) if error.is_of_token() => None,
+        answered => Some(matches!(answered, Ok(Ok(())))),
     }
 }
 
@@ -197,29 +225,36 @@ async fn lead(
         tracing::info!("this replica works");
         let work = Box::pin(async {
             let (events, told) = EventBook::open(api.clone());
-            let documents = Documents {
-                api: api.clone(),
-                plane: plane.clone(),
-                home: home.clone(),
-                events: events.clone(),
-            };
-            // A task of its own: news wake it where they were read, and a change that somebody waits for waits for no other thread.
             let mut objects = JoinSet::new();
-            objects.spawn(async move {
-                lasting("objects", || documents::keep(documents.clone())).await;
-            });
+            for (taker, kinds) in planes.takers() {
+                let documents = Documents {
+                    api: api.clone(),
+                    plane: taker.plane.clone(),
+                    kinds,
+                    home: home.clone(),
+                    events: events.clone(),
+                };
+                // A task of its own: news wake it where they were read, and a change that somebody waits for waits for no other thread.
+                objects.spawn(async move {
+                    lasting("objects", || documents::keep(documents.clone())).await;
+                });
+            }
             match planes.zone() {
                 // Proxies are the zones'.
                 None => {
                     tokio::join!(objects.join_next(), told);
                 }
                 Some(zone) => {
-                    let shown = show_authority(api, &flags.namespace, &zone.ca);
+                    let shown = authority::show(api, &flags.namespace, &zone.ca);
                     let pods = PodKeeping {
                         api: api.clone(),
                         zone: zone.plane.clone(),
                         ca: zone.ca.clone(),
-                        cluster: home.cluster.clone(),
+                        origin: PodOrigin {
+                            cluster: home.cluster.clone(),
+                            zone: zone.status.name.clone(),
+                            namespace: home.namespace.clone(),
+                        },
                         events: events.clone(),
                     };
                     let pods = lasting("pods", || pods::keep(pods.clone()));
@@ -310,28 +345,19 @@ async fn announcing(flags: &KubeFlags, api: &ClusterApi, authority: Option<&str>
     let Some(authority) = authority else {
         return std::future::pending().await;
     };
+    let mut backoff = Backoff::new(Duration::from_millis(200), EVERY);
     loop {
-        if let Err(error) = webhook::announce(api, &flags.webhook_configuration, authority).await {
-            tracing::warn!(%error, "the API server does not know the webhook yet");
+        match webhook::announce(api, &flags.webhook_configuration, authority).await {
+            Ok(()) => {
+                backoff.reset();
+                tokio::time::sleep(EVERY).await;
+            }
+            // Until then no pod is created that is to have a proxy.
+            Err(error) => {
+                tracing::warn!(%error, "the API server does not know the webhook yet: trying again");
+                backoff.wait().await;
+            }
         }
-        tokio::time::sleep(EVERY).await;
-    }
-}
-
-/// Puts the zone's CA certificate where ingresses and egresses of the chart read it: they wait for it.
-async fn show_authority(api: &ClusterApi, namespace: &str, ca: &str) {
-    const SECRET: &str = "torii-zone-authority";
-    let collection = Collection::of::<Secret>(Some(namespace));
-    let secret = json!({
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "metadata": { "name": SECRET, "namespace": namespace },
-        "data": { CA: BASE64.encode(ca) },
-    });
-    let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(60));
-    while let Err(error) = api.apply::<Value>(&collection, SECRET, &secret).await {
-        tracing::warn!(%error, "the Secret {SECRET} is not written: new ingresses and egresses wait for it");
-        backoff.wait().await;
     }
 }
 

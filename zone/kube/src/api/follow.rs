@@ -8,6 +8,7 @@ use kube::core::response::Status;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
+use tokio::time::Instant;
 use torii_runtime::Backoff;
 
 use super::lines::ObjectLines;
@@ -17,6 +18,8 @@ use super::{ApiError, ClusterApi, Collection, good, read};
 const PAGE: u32 = 100;
 /// After so long the API server ends a watch, and it is begun again where it was.
 const WATCH_SECONDS: u32 = 290;
+/// A watch that ends sooner is not begun again without a pause.
+const SHORTEST: Duration = Duration::from_secs(1);
 /// Interval at which a kind that the cluster does not have is asked for again: its definition may come later.
 const UNKNOWN_KIND: Duration = Duration::from_secs(15);
 
@@ -84,6 +87,7 @@ where
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
     let mut version: Option<String> = None;
     loop {
+        let began = Instant::now();
         let ended = match &mut version {
             None => match list(&api, &followed).await {
                 Ok((objects, at)) => {
@@ -102,8 +106,16 @@ where
             },
         };
         match ended {
-            Ok(Ended::InTime) => backoff.reset(),
-            Ok(Ended::TooOld) => version = None,
+            Ok(ended) => {
+                if matches!(ended, Ended::TooOld) {
+                    version = None;
+                }
+                if began.elapsed() < SHORTEST {
+                    backoff.wait().await;
+                } else {
+                    backoff.reset();
+                }
+            }
             // The definition may come later.
             Err(error) if error.is_absent() => {
                 version = None;
@@ -217,4 +229,38 @@ struct WatchLine {
 #[derive(Deserialize)]
 struct Versioned {
     metadata: PageMeta,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    use axum::Router;
+    use axum::http::Uri;
+    use serde_json::Value;
+
+    use super::*;
+    use crate::stage::open;
+
+    #[tokio::test]
+    async fn a_server_that_ends_each_watch_at_once_is_left_alone_for_a_moment() {
+        let asked = Arc::new(AtomicU64::new(0));
+        let counted = Arc::clone(&asked);
+        let answer = move |uri: Uri| {
+            let is_watch = uri
+                .query()
+                .is_some_and(|query| query.contains("watch=true"));
+            counted.fetch_add(u64::from(is_watch), Ordering::Relaxed);
+            let list = r#"{ "metadata": { "resourceVersion": "1" }, "items": [] }"#;
+            std::future::ready(if is_watch { "" } else { list })
+        };
+        let api = ClusterApi::of(open(Router::new().fallback(answer)).await);
+        let followed = Followed::all(Collection::ours("meshes", None));
+        let heard = |_: Sighting<Value>| std::future::ready(true);
+        let followed = tokio::time::timeout(SHORTEST, follow(api, followed, heard)).await;
+        assert!(followed.is_err(), "it does not end");
+        let asked = asked.load(Ordering::Relaxed);
+        assert!((1..20).contains(&asked), "{asked} times");
+    }
 }

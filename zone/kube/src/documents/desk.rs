@@ -1,35 +1,30 @@
 //! State between the cluster and the door: each object with its resource, and what has become of it.
 
 mod entry;
+mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use jiff::Timestamp;
 use serde_json::Value;
 use tokio::time::Instant;
 use torii_resource::kinds::{Mesh, ZoneIngress};
 use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
-use super::object::{ClusterHome, HeldObject, ORIGIN};
-use super::secrets;
-use crate::api::{ClusterApi, Collection, Sighting};
-use crate::crds::plural;
-use crate::events::EventBook;
-use crate::plane::{Plane, PlaneChanges, PlaneError, PlaneStatus};
+use super::object::{ClusterHome, HeldObject, ORIGIN, is_of_pod};
+use crate::api::Sighting;
+use crate::plane::{Plane, PlaneChanges, PlaneError};
 use crate::turns::Turns;
 
-use entry::Entry;
+use entry::{Entry, LONGEST_PAUSE, pause};
 
 /// Documents that are written at once.
 const BATCH: usize = 200;
-/// Statuses that are written at a time, and in a round: what is written meanwhile does not wait for all.
-const AT_ONCE: usize = 8;
-const ROUND: usize = 64;
-/// The first pause after a refusal, which may be over soon (the mesh comes), and the longest.
+/// Pause before the plane is asked again, and the longest when it did not answer, or could not: that is over for all objects at once.
 const PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+const ABSENCE: Duration = Duration::from_secs(5);
+/// Pause before something is deleted again that the plane has kept.
+const KEPT: Duration = Duration::from_secs(10);
 
 /// Kind, namespace and name of an object.
 type Id = (&'static str, String, String);
@@ -54,14 +49,19 @@ pub(crate) struct Desk {
     /// Kinds of which it is not known yet what the plane has and the cluster has not any more.
     unswept: BTreeMap<&'static str, &'static Descriptor>,
     swept: BTreeSet<&'static str>,
-    /// Kinds of which the plane did not let something go: it may when something else has changed.
+    /// Kinds of which the plane did not let something go: it may when something else has changed, and then at this time.
     kept: BTreeMap<&'static str, &'static Descriptor>,
+    kept_until: Option<Instant>,
+    /// What it did not let go: that is said once.
+    stays: BTreeSet<ResourceKey>,
     /// Ingresses that have changed at the plane, perhaps by their zone alone.
     doubted: BTreeSet<Id>,
     /// Objects of which the door has said something since the plane was asked who serves.
     news: BTreeSet<Id>,
     /// Objects on which something may have to be said.
     unsaid: Turns<Id>,
+    /// Time from which that is so of all others.
+    all_unsaid: Option<Instant>,
 }
 
 impl Desk {
@@ -73,9 +73,12 @@ impl Desk {
             unswept: BTreeMap::new(),
             swept: BTreeSet::new(),
             kept: BTreeMap::new(),
+            kept_until: None,
+            stays: BTreeSet::new(),
             doubted: BTreeSet::new(),
             news: BTreeSet::new(),
             unsaid: Turns::default(),
+            all_unsaid: None,
         }
     }
 
@@ -83,8 +86,9 @@ impl Desk {
     pub(crate) fn see(&mut self, kind: &'static Descriptor, seen: Sighting<Value>) {
         match seen {
             Sighting::All(objects) => {
+                let objects = objects.into_iter();
                 let now: BTreeSet<Id> = objects
-                    .into_iter()
+                    .filter(|object| !is_of_pod(kind, object))
                     .map(|object| self.put(kind, object))
                     .collect();
                 let of_kind = self
@@ -98,6 +102,7 @@ impl Desk {
                     self.unswept.insert(kind.name, kind);
                 }
             }
+            Sighting::Now(object) if is_of_pod(kind, &object) => self.remove(&id(kind, &object)),
             Sighting::Now(object) => {
                 self.put(kind, object);
             }
@@ -107,23 +112,28 @@ impl Desk {
 
     /// Takes what has changed at the plane: an object is written again when somebody else has changed its resource.
     pub(crate) fn hear(&mut self, changes: &PlaneChanges) {
-        self.unswept.append(&mut self.kept);
+        let now = Instant::now();
+        if !self.kept.is_empty() {
+            self.kept_until.get_or_insert(now + KEPT);
+        }
         let changed: BTreeSet<_> = changes
             .changes
             .iter()
             .map(|change| ResourceKey::new(&change.kind, &change.mesh, &change.name))
             .collect();
         for (id, entry) in &mut self.entries {
-            let is_ours = entry.revision == Some(changes.revision);
-            let concerns = entry.key.as_ref().is_some_and(|key| changed.contains(key));
-            if is_ours || !(concerns || changes.resync) {
+            // What we have written since came after it.
+            let is_past = (entry.revision).is_some_and(|written| written >= changes.revision);
+            if !changes.resync && (is_past || !entry.is_concerned(&changed)) {
                 continue;
             }
             if entry.kind.name == ZoneIngress::DESCRIPTOR.name {
                 // Most often its zone has written what it has for others: taken out again, that would go on for ever.
                 self.doubted.insert(id.clone());
+            } else if changes.resync {
+                entry.due = Some(now);
             } else {
-                entry.due.get_or_insert_with(Instant::now);
+                entry.put_back(now);
             }
         }
     }
@@ -138,18 +148,16 @@ impl Desk {
         self.gone.insert(key, kind);
     }
 
-    /// Something may have to be said on every object.
-    pub(crate) fn look_again(&mut self) {
-        self.unsaid.extend(self.entries.keys().cloned());
-    }
-
     /// Returns the time at which there is something to do without any news; `None`: never.
     pub(crate) fn next_try(&self) -> Option<Instant> {
         let now = Instant::now();
         let waits = !self.gone.is_empty() || !self.unswept.is_empty() || !self.doubted.is_empty();
         let soon = waits.then(|| now + PAUSE);
         let due = self.entries.values().filter_map(|entry| entry.due);
-        due.chain(soon).chain(self.unsaid.next_try(now)).min()
+        let others = [soon, self.kept_until, self.all_unsaid]
+            .into_iter()
+            .flatten();
+        due.chain(others).chain(self.unsaid.next_try(now)).min()
     }
 
     fn put(&mut self, kind: &'static Descriptor, object: Value) -> Id {
@@ -158,8 +166,11 @@ impl Desk {
         if let Some(entry) = self.entries.get_mut(&id)
             && entry.held.document == held.document
         {
-            // What we have said ourselves, for the most part.
-            entry.held = held;
+            // What we have said ourselves, for the most part. Of a Secret nobody else knows it.
+            let said = std::mem::replace(&mut entry.held, held).status;
+            if entry.is_secret() {
+                entry.held.status = said;
+            }
             return id;
         }
         let before = self.entries.remove(&id);
@@ -169,6 +180,7 @@ impl Desk {
         let key = held.key().or_else(|| old.clone());
         if let Some(key) = &key {
             self.gone.remove(key);
+            self.stays.remove(key);
         }
         if let Some(old) = old.filter(|old| Some(old) != key.as_ref()) {
             // Its mesh is another one now.
@@ -184,6 +196,8 @@ impl Desk {
             refused: None,
             due: Some(Instant::now()),
             failures: 0,
+            written: None,
+            put_back: None,
         };
         self.entries.insert(id.clone(), entry);
         id
@@ -212,6 +226,13 @@ impl Desk {
 
     /// Finds what has gone from the cluster while nobody looked; `stays` says what is there and cannot be written now.
     pub(crate) async fn sweep(&mut self, plane: &Plane, stays: impl Fn(&ResourceKey) -> bool) {
+        if self
+            .kept_until
+            .take_if(|until| *until <= Instant::now())
+            .is_some()
+        {
+            self.unswept.append(&mut self.kept);
+        }
         for (name, kind) in self.unswept.clone() {
             let resources = match plane.list(kind).await {
                 Ok((resources, _)) => resources,
@@ -266,10 +287,15 @@ impl Desk {
         gone.sort_by_key(|(_, kind)| kind.name == Mesh::DESCRIPTOR.name);
         for (key, kind) in gone {
             match plane.delete(kind, &key).await {
-                Ok(()) => tracing::info!(resource = %key, "deleted: its object is gone"),
+                Ok(()) => {
+                    self.stays.remove(&key);
+                    tracing::info!(resource = %key, "deleted: its object is gone");
+                }
                 Err(error) if error.refusal().is_some() => {
-                    tracing::info!(resource = %key, %error, "stays, though its object is gone");
                     self.kept.insert(kind.name, kind);
+                    if self.stays.insert(key.clone()) {
+                        tracing::warn!(resource = %key, %error, "stays, though its object is gone: it is deleted when that can be");
+                    }
                 }
                 Err(_) => {
                     self.gone.insert(key, kind);
@@ -291,7 +317,10 @@ impl Desk {
         for batch in due.chunks(BATCH) {
             if let Err(error) = self.write_batch(plane, batch).await {
                 if error.refusal().is_none() {
-                    tracing::warn!(%error, "the control plane takes no objects: trying again; if its token or CA is a new one, restart torii-kube");
+                    let mut entries = batch.iter().filter_map(|id| self.entries.get(id));
+                    if entries.any(|entry| entry.failures == 0) {
+                        tracing::warn!(%error, "the control plane takes no objects: trying again");
+                    }
                     self.postpone(batch, &error);
                     continue;
                 }
@@ -317,12 +346,14 @@ impl Desk {
                 let known = entry
                     .revision
                     .or_else(|| entry.held.status["revision"].as_u64());
+                // One that the plane has not reached is of another store: a backup, or a new one.
                 let revision = known
-                    .filter(|_| done.outcome == "Unchanged")
+                    .filter(|known| done.outcome == "Unchanged" && *known <= applied.revision)
                     .unwrap_or(applied.revision);
                 (entry.revision, entry.refused, entry.due, entry.failures) =
                     (Some(revision), None, None, 0);
                 entry.taken = true;
+                entry.written = Some(Instant::now());
                 entry.is_new = done.outcome == "Created";
                 self.news.insert(id.clone());
             }
@@ -331,10 +362,10 @@ impl Desk {
     }
 
     fn postpone(&mut self, batch: &[Id], error: &PlaneError) {
+        let longest = error.refusal().map_or(ABSENCE, |_| LONGEST_PAUSE);
         for id in batch {
             if let Some(entry) = self.entries.get_mut(id) {
-                let doubled = 1_u32.checked_shl(entry.failures).unwrap_or(u32::MAX);
-                entry.due = Some(Instant::now() + PAUSE.saturating_mul(doubled).min(LONGEST_PAUSE));
+                entry.due = Some(Instant::now() + pause(entry.failures).min(longest));
                 entry.failures = entry.failures.saturating_add(1);
                 // Once: whoever makes an event of it would make one of each try.
                 if let Some(problem) = error.refusal()
@@ -360,71 +391,6 @@ impl Desk {
         };
         let news = std::mem::take(&mut self.news);
         news.into_iter().filter_map(outcome).collect()
-    }
-
-    /// The plane is asked who serves: what the door has said until now can be said on the objects then.
-    pub(crate) fn settle(&mut self) {
-        for id in std::mem::take(&mut self.news) {
-            self.unsaid.insert(id);
-        }
-    }
-
-    /// Says on objects what has become of them. Returns whether there will be more to say soon.
-    pub(crate) async fn say(
-        &mut self,
-        (api, events): (&ClusterApi, &EventBook),
-        plane: &PlaneStatus,
-        now: Timestamp,
-    ) -> bool {
-        let (mut reports, mut moving) = (Vec::new(), false);
-        while reports.len() < ROUND
-            && let Some(id) = self.unsaid.next(Instant::now())
-        {
-            let Some(entry) = self.entries.get(&id) else {
-                continue;
-            };
-            let advice = match entry.lacks_secret(plane) {
-                Some(name) => secrets::advice(api, &self.home.namespace, name).await,
-                None => String::new(),
-            };
-            let (status, more) = entry.status(plane, &advice, now);
-            moving |= more;
-            let differs = |(field, value): (&String, &Value)| entry.held.status[field] != *value;
-            if !entry.is_secret() && status.as_object().into_iter().flatten().any(differs) {
-                reports.push((id, plural(entry.kind), status));
-            }
-        }
-        let reports: Vec<_> = reports
-            .into_iter()
-            .map(|(id, plural, status)| {
-                let api = api.clone();
-                async move {
-                    let namespace = Some(id.1.as_str()).filter(|namespace| !namespace.is_empty());
-                    let reported = api
-                        .report(&Collection::ours(&plural, namespace), &id.2, &status)
-                        .await;
-                    (id, status, reported)
-                }
-            })
-            .collect();
-        let mut reports = futures::stream::iter(reports).buffer_unordered(AT_ONCE);
-        while let Some((id, status, reported)) = reports.next().await {
-            match reported {
-                Ok(()) => {
-                    if let Some(entry) = self.entries.get_mut(&id) {
-                        // Now, and once: each is an object of the cluster.
-                        events.tell_turns(&entry.subject(&id), &entry.held.status, &status);
-                        entry.held.say(status);
-                    }
-                }
-                Err(error) if error.is_absent() => {}
-                Err(error) => {
-                    tracing::debug!(%error, object = id.2, "a status is not written: trying again");
-                    self.unsaid.fail(id, &error, Instant::now());
-                }
-            }
-        }
-        moving
     }
 }
 

@@ -6,7 +6,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use torii_resource::kinds::{GlobalSecret, Secret};
-use torii_resource::{Descriptor, Kind as _};
+use torii_resource::{Descriptor, Kind as _, Mode};
 use torii_runtime::clock;
 
 use super::asking::Asking;
@@ -14,7 +14,7 @@ use super::desk::Desk;
 use super::object::ClusterHome;
 use super::secrets;
 use crate::api::{ClusterApi, Collection, Followed, Sighting, follow};
-use crate::crds::{kinds, plural};
+use crate::crds;
 use crate::events::EventBook;
 use crate::plane::{Plane, PlaneChanges, PlaneStatus};
 
@@ -25,6 +25,8 @@ pub(crate) struct Documents {
     pub(crate) api: ClusterApi,
     /// Control plane that takes what is written.
     pub(crate) plane: Plane,
+    /// Kinds that it takes.
+    pub(crate) kinds: Vec<&'static Descriptor>,
     /// Origin of the objects.
     pub(crate) home: ClusterHome,
     /// Recorder of what has happened to objects.
@@ -41,7 +43,8 @@ enum News {
 pub(crate) async fn keep(documents: Documents) {
     let (tell, mut told) = mpsc::channel(256);
     let mut sources = JoinSet::new();
-    for (kind, followed) in followed(&documents.home.namespace) {
+    for kind in documents.kinds.clone() {
+        let followed = followed(kind, &documents.home.namespace);
         let tell = tell.clone();
         sources.spawn(follow(documents.api.clone(), followed, move |seen| {
             let tell = tell.clone();
@@ -101,24 +104,45 @@ fn take(desk: &mut Desk, news: News) {
 }
 
 /// All kinds of ours, and the Secrets that are resources.
-fn followed(namespace: &str) -> Vec<(&'static Descriptor, Followed)> {
-    let ours = kinds().map(|kind| (kind, Followed::all(Collection::ours(&plural(kind), None))));
-    let secrets = [
-        (&Secret::DESCRIPTOR, format!("type={}", secrets::RESOURCE)),
-        (
-            &GlobalSecret::DESCRIPTOR,
-            "type=system.kuma.io/global-secret".to_owned(),
-        ),
-    ];
-    let secrets = secrets.map(|(kind, fields)| {
-        let collection = Collection::of::<CoreSecret>(Some(namespace));
-        (
-            kind,
-            Followed {
-                fields,
-                ..Followed::all(collection)
-            },
-        )
-    });
-    ours.chain(secrets).collect()
+pub(crate) fn kinds() -> impl Iterator<Item = &'static Descriptor> {
+    crds::kinds().chain([&Secret::DESCRIPTOR, &GlobalSecret::DESCRIPTOR])
+}
+
+/// Returns the mode of the plane that takes objects of a kind: of this one, unless only the zone beside it does.
+pub(crate) fn taker<'a>(kind: &Descriptor, plane: &'a Mode, beside: Option<&'a Mode>) -> &'a Mode {
+    let takes = |mode: &Mode| kind.sync.writable_in(mode);
+    beside
+        .filter(|zone| !takes(plane) && takes(zone))
+        .unwrap_or(plane)
+}
+
+fn followed(kind: &Descriptor, namespace: &str) -> Followed {
+    let sort = if kind.name == Secret::DESCRIPTOR.name {
+        secrets::RESOURCE
+    } else if kind.name == GlobalSecret::DESCRIPTOR.name {
+        "system.kuma.io/global-secret"
+    } else {
+        return Followed::all(Collection::ours(&crds::plural(kind), None));
+    };
+    Followed {
+        fields: format!("type={sort}"),
+        ..Followed::all(Collection::of::<CoreSecret>(Some(namespace)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use torii_resource::kinds::{Dataplane, MeshGateway};
+
+    use super::*;
+
+    #[test]
+    fn a_zone_beside_its_global_takes_what_that_one_does_not() {
+        let (global, zone) = (Mode::Global, Mode::Zone("east".to_owned()));
+        let (gateway, dataplane) = (&MeshGateway::DESCRIPTOR, &Dataplane::DESCRIPTOR);
+        assert_eq!(taker(gateway, &global, Some(&zone)), &global);
+        assert_eq!(taker(dataplane, &global, Some(&zone)), &zone);
+        assert_eq!(taker(dataplane, &global, None), &global);
+        assert_eq!(taker(gateway, &zone, None), &zone, "which says why not");
+    }
 }

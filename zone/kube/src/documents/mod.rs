@@ -12,5 +12,5 @@ mod secrets;
 mod served;
 
 pub(crate) use desk::Desk;
-pub(crate) use keeper::{Documents, keep};
+pub(crate) use keeper::{Documents, keep, kinds, taker};
 pub(crate) use object::{ClusterHome, HeldObject, ORIGIN};

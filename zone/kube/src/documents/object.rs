@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
 use torii_resource::format::{self, ReadOptions, Strictness};
-use torii_resource::{Descriptor, ResourceKey};
+use torii_resource::kinds::Dataplane;
+use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
 use crate::crds;
 
@@ -32,6 +33,14 @@ pub(crate) struct HeldObject {
     pub(crate) generation: i64,
     /// Unique id, which tells the object from earlier ones of its name.
     pub(crate) uid: String,
+}
+
+/// Whether this is a Dataplane that Kuma's control plane has made for a pod, and left when it went. The pod itself says what it is: of two who say it,
+/// each would take back what the other one has written.
+pub(super) fn is_of_pod(kind: &Descriptor, object: &Value) -> bool {
+    let owners = object["metadata"]["ownerReferences"].as_array();
+    kind.name == Dataplane::DESCRIPTOR.name
+        && owners.is_some_and(|owners| owners.iter().any(|owner| owner["kind"] == "Pod"))
 }
 
 impl HeldObject {
@@ -129,8 +138,7 @@ impl HeldObject {
 
 #[cfg(test)]
 mod tests {
-    use torii_resource::Kind as _;
-    use torii_resource::kinds::{Dataplane, MeshGateway, Secret, ZoneIngress};
+    use torii_resource::kinds::{MeshGateway, Secret, ZoneIngress};
 
     use super::*;
 

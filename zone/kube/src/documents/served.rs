@@ -7,7 +7,7 @@ use torii_resource::ResourceKey;
 use crate::conditions::{Finding, Truth};
 use crate::plane::{PlaneStatus, ServingProblem, ServingProxy};
 
-const SERVED: &str = "Served";
+pub(super) const SERVED: &str = "Served";
 /// Proxies and problems that are named in a message.
 const NAMED: usize = 5;
 

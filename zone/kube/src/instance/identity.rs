@@ -10,8 +10,8 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::deployment::managed;
-use super::live::LiveDeployment;
 use super::spec::GatewayInstance;
+use super::wish::Live;
 use crate::proxy::{CA, TOKEN};
 
 /// Validity of a token; a new one is made after half of that.
@@ -33,13 +33,14 @@ pub(crate) struct ProxyIdentityMark {
 }
 
 impl ProxyIdentityMark {
-    /// The one that is there if it is good for a while, else a new one; and whether it is new.
+    /// The one that is there if it is good for a while, and of a key that the zone will not delete soon; else a new one. And whether it is new.
     pub(super) fn wanted(
         (mesh, service, authority): (&str, &str, &str),
-        live: Option<&LiveDeployment>,
+        live: &Live,
         now: Timestamp,
     ) -> (Self, bool) {
-        let mark = live.and_then(|live| live.metadata.annotations.get(MARK));
+        let deployment = live.deployment.as_ref();
+        let mark = deployment.and_then(|live| live.metadata.annotations.get(MARK));
         let known = mark.and_then(|mark| Self::read(mark));
         let good = known.filter(|known| {
             (
@@ -50,6 +51,8 @@ impl ProxyIdentityMark {
                 && now
                     .saturating_add(LIFE / 2)
                     .is_ok_and(|soon| soon < known.until)
+                && (known.until.saturating_sub(LIFE))
+                    .is_ok_and(|made| live.keys.have_signed(mesh, made))
         });
         match good {
             Some(known) => (known, false),

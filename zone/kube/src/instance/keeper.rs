@@ -23,6 +23,7 @@ use torii_resource::kinds::MeshGateway;
 use torii_runtime::{Backoff, clock};
 
 use super::gateway::GatewayPorts;
+use super::hindrance;
 use super::identity::{LIFE, MARK, secret};
 use super::known::{DEPLOYMENT, Done, Id, Job, Known, News, SERVICE, Written};
 use super::spec::{GatewayInstance, NamespaceMeta};
@@ -36,6 +37,8 @@ const PLURAL: &str = "meshgatewayinstances";
 const AT_ONCE: usize = 16;
 /// Interval at which tokens are looked at: a new one is made when half of the old one's time is over.
 const LOOK: Duration = Duration::from_secs(3600);
+/// Interval at which one looks what is in the way of pods that do not come: nobody tells when that is something else.
+const PODS: Duration = Duration::from_secs(30);
 /// Longest pause after something went wrong.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
@@ -89,6 +92,10 @@ pub(crate) async fn keep(keeping: Keeping) {
         News::Namespace,
     ));
     sources.spawn(gateways(keeping.zone.clone(), tell.clone()));
+    sources.spawn(keeping.zone.clone().follow_keys(move |keys| {
+        let tell = tell.clone();
+        async move { tell.send(News::Keys(keys)).await.is_ok() }
+    }));
     let keeping = Arc::new(keeping);
     let mut known = Known::default();
     let mut done: BTreeMap<Id, Done> = BTreeMap::new();
@@ -132,8 +139,12 @@ pub(crate) async fn keep(keeping: Keeping) {
             Some(ended) = work.join_next() => {
                 let Ok((id, after)) = ended else { return };
                 busy.remove(&id);
-                if after.failures > 0 {
-                    due.entry(id.clone()).or_insert_with(|| Instant::now() + pause(after.failures));
+                let pause = match after.failures {
+                    0 => after.waits.then_some(PODS),
+                    failures => Some(pause(failures)),
+                };
+                if let Some(pause) = pause {
+                    due.entry(id.clone()).or_insert_with(|| Instant::now() + pause);
                 }
                 done.insert(id, after);
             }
@@ -242,6 +253,12 @@ async fn carry_out(keeping: Arc<Keeping>, mut job: Job) -> (Id, Done) {
                 job.done.trouble = Some(trouble);
             }
         }
+    }
+    if let Some(deployment) = &job.live.deployment {
+        if hindrance::is_stuck(deployment, now) {
+            job.live.hindrance = hindrance::find(&keeping.api, &job.instance).await;
+        }
+        job.done.waits = hindrance::waits(deployment);
     }
     let status = wished(&keeping, &job, now).status;
     if status != job.instance.status {

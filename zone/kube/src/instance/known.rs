@@ -11,6 +11,7 @@ use super::live::{LiveDeployment, LiveMeta, LiveService};
 use super::spec::{GatewayInstance, NamespaceMeta};
 use super::wish::{Live, Trouble};
 use crate::api::Sighting;
+use crate::plane::ProxyKeys;
 
 /// The kinds of objects that an instance has.
 pub(super) const SERVICE: &str = "Service";
@@ -27,6 +28,7 @@ pub(super) enum News {
     Deployment(Sighting<LiveDeployment>),
     Namespace(Sighting<NamespaceMeta>),
     Gateways(Vec<GatewayPorts>),
+    Keys(ProxyKeys),
 }
 
 /// State of the cluster and of the zone's gateways. `None`: nobody has told yet, and nothing is done before everything is
@@ -38,6 +40,7 @@ pub(super) struct Known {
     pub(super) deployments: Option<BTreeMap<Id, LiveDeployment>>,
     pub(super) namespaces: Option<BTreeMap<Id, NamespaceMeta>>,
     pub(super) gateways: Option<Arc<[GatewayPorts]>>,
+    keys: ProxyKeys,
     /// Objects that somebody has deleted, by kind: whatever was done about them before, they are to be made again.
     lost: BTreeSet<(Id, &'static str)>,
     company: Company,
@@ -52,6 +55,8 @@ pub(super) struct Done {
     pub(super) trouble: Option<Trouble>,
     /// Tries that have failed since one has not.
     pub(super) failures: u32,
+    /// Whether its pods were not there yet at the last look.
+    pub(super) waits: bool,
 }
 
 /// An object as it was written.
@@ -171,6 +176,10 @@ impl Known {
                 self.gateways = Some(gateways);
                 self.all()
             }
+            News::Keys(keys) => {
+                self.keys = keys;
+                self.all()
+            }
         };
         let instances = self.instances.as_ref();
         touched
@@ -221,6 +230,8 @@ impl Known {
                 .filter(|deployment| own(&deployment.metadata))
                 .cloned(),
             beside: self.company.beside(id).cloned(),
+            hindrance: None,
+            keys: self.keys.clone(),
         };
         Some(Job {
             namespace: namespaces.get(&(String::new(), id.0.clone())).cloned(),

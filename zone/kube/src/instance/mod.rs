@@ -1,10 +1,11 @@
 //! MeshGatewayInstance: pods that serve a MeshGateway, behind a Service (kubernetes §1).
 //!
-//! PURE but for `keeper`: from an instance, the gateways and what is there to the objects that shall be.
+//! PURE but for `keeper` and `hindrance`: from an instance, the gateways and what is there to the objects that shall be.
 
 mod company;
 mod deployment;
 mod gateway;
+mod hindrance;
 mod identity;
 mod keeper;
 mod known;

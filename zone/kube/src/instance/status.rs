@@ -132,10 +132,14 @@ fn why_not(live: &Live) -> String {
         .or(stuck)
         .or_else(|| said("Available"))
         .and_then(|condition| condition.message.clone());
+    let words = live.hindrance.clone().or(words);
     words.unwrap_or_else(|| "its pods are being started".to_owned())
 }
 
-fn condition<'a>(deployment: &'a LiveDeployment, kind: &str) -> Option<&'a DeploymentCondition> {
+pub(super) fn condition<'a>(
+    deployment: &'a LiveDeployment,
+    kind: &str,
+) -> Option<&'a DeploymentCondition> {
     let conditions = deployment.status.conditions.as_ref()?;
     conditions
         .iter()

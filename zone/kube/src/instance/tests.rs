@@ -9,6 +9,7 @@ use super::gateway::{GatewayPorts, choose};
 use super::live::LiveService;
 use super::spec::{GatewayInstance, NamespaceMeta};
 use super::wish::{GatewaySettings, InstanceWish, Live, wish};
+use crate::plane::ProxyKeys;
 
 fn now() -> Timestamp {
     "2026-12-20T12:00:00Z".parse().unwrap()
@@ -82,7 +83,7 @@ fn applied(wish: &InstanceWish, status: Value) -> Live {
     Live {
         service: serde_json::from_value(json!(wish.service)).unwrap(),
         deployment: serde_json::from_value(deployment).unwrap(),
-        beside: None,
+        ..Live::default()
     }
 }
 
@@ -427,6 +428,22 @@ fn a_token_is_renewed_at_half_its_time_and_when_it_is_for_something_else() {
     assert!(later(0, &moved, &plain()).token.is_some());
     let renamed = instance(json!({ "tags": { "kuma.io/service": "other" } }), json!({}));
     assert!(later(0, &settings(), &renamed).token.is_some());
+    // The zone has a new key, and somebody will delete the old one.
+    let signed_since = |created: &str| {
+        let name = "dataplane-token-signing-key-default-1000001";
+        let key = json!({ "mesh": "default", "name": name, "creationTime": created });
+        let keys = ProxyKeys::among(&[key]);
+        wished(
+            &plain(),
+            &Live {
+                keys,
+                ..live.clone()
+            },
+        )
+        .token
+    };
+    assert!(signed_since("2026-12-20T12:00:00.5Z").is_none());
+    assert!(signed_since("2026-12-20T12:00:01Z").is_some());
 }
 
 #[test]

@@ -13,6 +13,7 @@ use super::live::{LiveDeployment, LiveService};
 use super::service::service;
 use super::spec::{GatewayInstance, NamespaceMeta};
 use super::status::status;
+use crate::plane::ProxyKeys;
 
 /// Settings that are the same for all instances of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,6 +37,10 @@ pub(crate) struct Live {
     pub(crate) deployment: Option<LiveDeployment>,
     /// Namespace and name of another instance that serves the same gateway.
     pub(crate) beside: Option<(String, String)>,
+    /// Obstacle that keeps its pods from serving, if somebody has asked.
+    pub(crate) hindrance: Option<String>,
+    /// Keys by which the zone knows the tokens of proxies.
+    pub(crate) keys: ProxyKeys,
 }
 
 /// Obstacle that keeps an instance from being as it shall be.
@@ -100,7 +105,7 @@ pub(crate) fn wish(
     };
     let service_tag = tags.get(SERVICE).map(String::as_str).unwrap_or_default();
     let claims = (mesh, service_tag, settings.authority.as_str());
-    let (identity, new) = ProxyIdentityMark::wanted(claims, live.deployment.as_ref(), now);
+    let (identity, new) = ProxyIdentityMark::wanted(claims, live, now);
     let pods = Pods {
         instance,
         mesh,

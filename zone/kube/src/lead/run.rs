@@ -120,7 +120,12 @@ impl Candidate {
                 Ok(None) => {
                     forget(&led)?;
                     copy.another_leads(self.leadership.renewed_elsewhere())?;
-                    "another pod leads the zone".to_owned()
+                    let first = &self.flags.first;
+                    if self.has_begun || self.flags.identity == *first {
+                        "another pod leads the zone".to_owned()
+                    } else {
+                        format!("no pod has led the zone yet, and {first} begins")
+                    }
                 }
                 Err(error) if error.is_away() && led.exists() && began.elapsed() > ALONE => {
                     tracing::warn!(%error, "nobody can be asked, and this pod led last: it goes on");

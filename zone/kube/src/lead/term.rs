@@ -17,7 +17,7 @@ use crate::api::{ApiError, ClusterApi, Collection, Followed, follow, list};
 use crate::config::LeadFlags;
 use crate::http::{Bearer, HttpsPeer, tls};
 use crate::plane::ReachedPlane;
-use crate::pods;
+use crate::pods::{self, PodOrigin};
 use crate::run::cluster;
 
 /// The label by which the Service knows whom to lead to.
@@ -67,8 +67,13 @@ impl Term<'_> {
     /// proxies come when the pods of today have been seen.
     async fn sweep(&self) -> Result<(), String> {
         let zone = ReachedPlane::at(&self.flags.data_dir.join(CONTEXT)).await?;
-        let cluster = cluster(self.api, &self.flags.namespace).await;
-        pods::sweep(self.api, &zone.plane, &cluster).await
+        let namespace = &self.flags.namespace;
+        let origin = PodOrigin {
+            cluster: cluster(self.api, namespace).await,
+            zone: zone.status.name.clone(),
+            namespace: namespace.clone(),
+        };
+        pods::sweep(self.api, &zone.plane, &origin).await
     }
 
     /// Gives others what they need, and again when it is new, or the cluster has lost it. Does not end.

@@ -1,16 +1,23 @@
 //! Context file, which a plane writes into its data folder at first start: it says how to reach it.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use http::Uri;
 use rustls::pki_types::ServerName;
 use serde::Deserialize;
+use torii_auth::tls::write_private;
 use torii_runtime::settings::is_loopback;
 
-use super::{Plane, PlaneStatus};
+use super::{Plane, PlaneError, PlaneStatus, machine};
 use crate::http::{Bearer, HttpsPeer, certificates, tls};
+
+/// Validity of a new token, as long as that of the first one: ten years.
+const LIFE: &str = "87600h";
+/// File of a zone with the operator's token. Its next start takes it from there, and so does the pod that stands by.
+const ADMIN_TOKEN: &str = "admin-token";
 
 #[derive(Deserialize)]
 struct Contexts {
@@ -43,8 +50,14 @@ impl ReachedPlane {
     /// A sentence that says what is missing.
     pub(crate) async fn at(file: &Path) -> Result<Self, String> {
         let context = read(file).map_err(|reason| format!("{}: {reason}", file.display()))?;
-        let plane = Plane::at(&context.address, context.ca.as_bytes(), context.token)?;
-        let status = plane.status().await.map_err(|error| error.to_string())?;
+        let with = |token| Plane::at(&context.address, context.ca.as_bytes(), token);
+        let mut plane = with(context.token.clone())?;
+        let mut status = plane.status().await;
+        if status.as_ref().is_err_and(PlaneError::is_of_token) {
+            plane = with(renewed(file, &context.token).await?)?;
+            status = plane.status().await;
+        }
+        let status = status.map_err(|error| error.to_string())?;
         Ok(Self {
             plane,
             ca: context.ca,
@@ -88,6 +101,35 @@ impl Plane {
     }
 }
 
+/// Returns a new token of the admin: the old one was revoked, or the key is gone that has signed it. Whoever may read the file owns the machine, and
+/// gets one where the plane has its data. It takes the old one's place there.
+async fn renewed(file: &Path, old: &str) -> Result<String, String> {
+    let folder = file.parent().unwrap_or_else(|| Path::new(""));
+    let new = machine::token(folder, LIFE).await;
+    let new = new.map_err(|error| {
+        let file = file.display();
+        format!("the control plane does not know the token in {file} any more, and gives no other one: {error}")
+    })?;
+    let kept = || {
+        let text = fs::read_to_string(file)?;
+        write_private(file, text.replace(old, &new).as_bytes())?;
+        let own = folder.join(ADMIN_TOKEN);
+        if own.exists() {
+            write_private(&own, new.as_bytes())?;
+        }
+        Ok::<_, std::io::Error>(())
+    };
+    match kept() {
+        Ok(()) => {
+            tracing::warn!(file = %file.display(), "the control plane did not know our token any more, and has given a new one")
+        }
+        Err(error) => {
+            tracing::warn!(%error, "the control plane's new token is not kept: the next start asks for another one")
+        }
+    }
+    Ok(new)
+}
+
 /// The token is the admin's: it goes over TLS, or nowhere but to this machine.
 fn address(text: &str) -> Result<Uri, String> {
     let address: Uri = text.parse().map_err(|error| format!("{error}"))?;
@@ -100,7 +142,7 @@ fn address(text: &str) -> Result<Uri, String> {
 }
 
 fn read(file: &Path) -> Result<PlaneContext, String> {
-    let text = std::fs::read_to_string(file).map_err(|error| error.to_string())?;
+    let text = fs::read_to_string(file).map_err(|error| error.to_string())?;
     // Without a snippet: it would show the token.
     let options = serde_saphyr::options! { with_snippet: false };
     let mut read: Contexts =
@@ -114,20 +156,72 @@ fn read(file: &Path) -> Result<PlaneContext, String> {
 
 #[cfg(test)]
 mod tests {
+    use axum::http::HeaderMap;
+    use axum::response::IntoResponse as _;
+    use axum::{Json, Router};
+    use http::StatusCode;
+    use serde_json::json;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
     use super::*;
+
+    #[tokio::test]
+    async fn whoever_owns_the_machine_gets_another_token_when_the_old_one_is_worthless() {
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let answer = |headers: HeaderMap| async move {
+            if headers["authorization"] == "Bearer second" {
+                return Json(json!({ "role": "zone", "name": "east" })).into_response();
+            }
+            let problem = json!({ "status": 401, "title": "no" });
+            (StatusCode::UNAUTHORIZED, Json(problem)).into_response()
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let router = Router::new().fallback(answer);
+        tokio::spawn(async move { axum::serve(listener, router).await });
+
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("context.yaml");
+        let ca = torii_auth::tls::Ca::generate("zone", jiff::Timestamp::now()).unwrap();
+        let context = json!({ "address": format!("http://{address}"), "ca": ca.certificate_pem(), "token": "first" });
+        fs::write(&file, json!({ "contexts": { "a": context } }).to_string()).unwrap();
+        fs::write(folder.path().join(ADMIN_TOKEN), "first").unwrap();
+        let refused = ReachedPlane::at(&file).await.err().unwrap();
+        assert!(refused.contains("gives no other one"), "{refused}");
+
+        let socket = folder.path().join(machine::SOCKET);
+        let socket = tokio::net::UnixListener::bind(socket).unwrap();
+        let asked = tokio::spawn(async move {
+            let (mut stream, _) = socket.accept().await.unwrap();
+            let mut question = [0; 64];
+            let length = stream.read(&mut question).await.unwrap();
+            stream.write_all(br#"{"token": "second"}"#).await.unwrap();
+            String::from_utf8_lossy(&question[..length]).into_owned()
+        });
+        let reached = ReachedPlane::at(&file).await.unwrap();
+        assert_eq!(reached.status.name, "east");
+        assert_eq!(asked.await.unwrap(), "87600h\n");
+        // Nobody is asked again: not by this program, nor by the next pod.
+        assert_eq!(read(&file).unwrap().token, "second");
+        assert_eq!(
+            fs::read(folder.path().join(ADMIN_TOKEN)).unwrap(),
+            b"second"
+        );
+        assert!(ReachedPlane::at(&file).await.is_ok());
+    }
 
     #[test]
     fn the_current_context_is_read_and_errors_show_no_token() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("context.yaml");
         let context = "{ address: https://10.0.0.1:5682, ca: pem, token: hush }";
-        std::fs::write(
+        fs::write(
             &file,
             format!("current: b\ncontexts:\n  a: {context}\n  b: {context}\n"),
         )
         .unwrap();
         assert_eq!(read(&file).unwrap().address, "https://10.0.0.1:5682");
-        std::fs::write(&file, "contexts:\n  a: { address: x, token: hush }\n").unwrap();
+        fs::write(&file, "contexts:\n  a: { address: x, token: hush }\n").unwrap();
         let error = read(&file).err().unwrap();
         assert!(error.contains("ca") && !error.contains("hush"), "{error}");
     }
@@ -138,7 +232,7 @@ mod tests {
         let file = folder.path().join("context.yaml");
         for (host, clear) in [("192.0.2.1:1", true), ("127.0.0.1:1", false)] {
             let context = format!("{{ address: 'http://{host}', ca: pem, token: hush }}");
-            std::fs::write(&file, format!("contexts:\n  a: {context}\n")).unwrap();
+            fs::write(&file, format!("contexts:\n  a: {context}\n")).unwrap();
             let error = ReachedPlane::at(&file).await.err().unwrap();
             assert_eq!(error.contains("in the clear"), clear, "{error}");
         }

@@ -2,6 +2,8 @@
 
 mod context;
 mod follow;
+mod keys;
+mod machine;
 mod problem;
 
 use std::time::Duration;
@@ -20,6 +22,7 @@ use crate::api::ObjectLines;
 use crate::http::{HttpsPeer, PeerError};
 
 pub(crate) use context::ReachedPlane;
+pub(crate) use keys::ProxyKeys;
 pub(crate) use problem::PlaneProblem;
 
 /// Resources of a page.
@@ -48,6 +51,11 @@ impl PlaneError {
             }
             _ => None,
         }
+    }
+
+    /// Whether the plane does not know who asks: the token is worthless.
+    pub(crate) fn is_of_token(&self) -> bool {
+        matches!(self, Self::Refused(problem) if problem.status == 401)
     }
 }
 
@@ -152,6 +160,17 @@ pub(crate) struct ChangedResource {
     #[serde(default)]
     pub(crate) mesh: String,
     pub(crate) name: String,
+}
+
+/// A node of the global.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub(crate) struct GlobalMember {
+    pub(crate) name: String,
+    /// Whether it counts for majorities.
+    pub(crate) voter: bool,
+    /// Whether it answers the others.
+    pub(crate) reachable: bool,
 }
 
 /// Result of a write.
@@ -314,9 +333,9 @@ impl Plane {
         Ok(answer.into_body())
     }
 
-    /// Whether it answers, and still knows us.
-    pub(crate) async fn is_there(&self) -> bool {
-        self.answer(Method::GET, "/", None).await.is_ok()
+    /// Asks for nothing but an answer.
+    pub(crate) async fn greet(&self) -> Result<(), PlaneError> {
+        self.answer(Method::GET, "/", None).await.map(drop)
     }
 
     /// Asks for the status of the plane and its proxies.
@@ -324,13 +343,14 @@ impl Plane {
         self.call(Method::GET, "/torii/status", None).await
     }
 
-    /// The names of the global's nodes that vote.
-    pub(crate) async fn voters(&self) -> Result<Vec<String>, PlaneError> {
-        let list: Value = self.call(Method::GET, "/torii/members", None).await?;
-        let members = list["members"].as_array().into_iter().flatten();
-        let voters = members.filter(|member| member["voter"] == true);
-        let names = voters.filter_map(|member| member["name"].as_str());
-        Ok(names.map(str::to_owned).collect())
+    /// The nodes of the global.
+    pub(crate) async fn members(&self) -> Result<Vec<GlobalMember>, PlaneError> {
+        #[derive(Deserialize)]
+        struct Members {
+            members: Vec<GlobalMember>,
+        }
+        let list: Members = self.call(Method::GET, "/torii/members", None).await?;
+        Ok(list.members)
     }
 
     /// A token with which a machine becomes a node of the global.

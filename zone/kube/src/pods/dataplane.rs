@@ -1,7 +1,9 @@
 //! Role of a pod in its zone (kubernetes §2.1).
 
 use serde_json::{Value, json};
+use torii_resource::kinds::{ZoneEgress, ZoneIngress};
 use torii_resource::tags::{PROTOCOL, SERVICE};
+use torii_resource::{Descriptor, Kind as _};
 
 use super::inbound::{PodInbound, inbounds};
 use super::seen::{SeenPod, SeenService, Texts, switch};
@@ -28,6 +30,19 @@ impl SeenPod {
             || annotations
                 .get(GATEWAY)
                 .is_some_and(|kind| kind == "builtin")
+            || self.zone_proxy().is_some()
+    }
+
+    /// The kind of proxy between zones that it is, if it is one: the chart says so, as Kuma's does.
+    pub(super) fn zone_proxy(&self) -> Option<&'static Descriptor> {
+        let is = |word: &str| {
+            let key = format!("kuma.io/{word}");
+            matches!(switch(&key, &self.metadata.annotations), Ok(Some(true)))
+        };
+        if is("ingress") {
+            return Some(&ZoneIngress::DESCRIPTOR);
+        }
+        is("egress").then_some(&ZoneEgress::DESCRIPTOR)
     }
 
     /// Whether its proxy brings its Dataplane itself, as those of a MeshGatewayInstance do.

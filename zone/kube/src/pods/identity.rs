@@ -23,11 +23,17 @@ impl SeenPod {
         name.starts_with(SECRET_PREFIX).then_some(name.as_str())
     }
 
-    /// Whether it needs a token now. `made`: when it got its last one, if that was since we have started.
+    /// Whether it needs a token now. `made`: when it got its last one, if that was since we have started. `is_good` says whether the zone still knows
+    /// one that was made then.
     ///
     /// A pod with an address has had one when it was created: before that nothing of it runs. What came after that nobody has
     /// to read from Secrets: a pod that is old enough gets a new one.
-    pub(super) fn needs_token(&self, made: Option<Timestamp>, now: Timestamp) -> bool {
+    pub(super) fn needs_token(
+        &self,
+        made: Option<Timestamp>,
+        now: Timestamp,
+        is_good: impl FnOnce(Timestamp) -> bool,
+    ) -> bool {
         if self.secret().is_none() || self.is_leaving() || self.has_ended() {
             return false;
         }
@@ -37,7 +43,9 @@ impl SeenPod {
         // An older one was for another pod of its name, as those of StatefulSets have: nobody may have seen that one go.
         let made = made.filter(|made| created.is_none_or(|created| *made >= created));
         let since = made.or_else(|| created.filter(|_| has_begun));
-        since.is_none_or(|since| now.duration_since(since).unsigned_abs() > LIFE / 2)
+        since.is_none_or(|since| {
+            now.duration_since(since).unsigned_abs() > LIFE / 2 || !is_good(since)
+        })
     }
 
     /// The Secret, owned by the pod.
@@ -68,15 +76,20 @@ mod tests {
             serde_json::from_value(json!({ "metadata": meta, "status": { "podIP": ip } })).unwrap()
         };
         let at = |day: u8| format!("2026-12-{day:02}T12:00:00Z").parse().unwrap();
+        let needs = |pod: &SeenPod, made, now| pod.needs_token(made, now, |_| true);
         let new = pod("torii-proxy-7f", "");
-        assert!(new.needs_token(None, at(1)));
-        assert!(!new.needs_token(Some(at(1)), at(1)));
+        assert!(needs(&new, None, at(1)));
+        assert!(!needs(&new, Some(at(1)), at(1)));
         let before = "2026-11-30T12:00:00Z".parse().unwrap();
-        assert!(new.needs_token(Some(before), at(1)), "that was another pod");
+        assert!(needs(&new, Some(before), at(1)), "that was another pod");
         let running = pod("torii-proxy-7f", "10.1.0.7");
-        assert!(!running.needs_token(None, at(2)));
-        assert!(running.needs_token(None, at(17)));
-        assert!(!running.needs_token(Some(at(17)), at(20)));
-        assert!(!pod("admin-password", "").needs_token(None, at(1)));
+        assert!(!needs(&running, None, at(2)));
+        assert!(needs(&running, None, at(17)));
+        assert!(!needs(&running, Some(at(17)), at(20)));
+        assert!(!needs(&pod("admin-password", ""), None, at(1)));
+        // The zone signs with another key since the fifth.
+        let is_good = |made: Timestamp| made >= at(5);
+        assert!(running.needs_token(None, at(6), is_good));
+        assert!(!running.needs_token(Some(at(5)), at(6), is_good));
     }
 }

@@ -1,43 +1,35 @@
 //! The loop between the cluster's pods and the zone's door.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{Namespace, Pod, Secret, Service};
+use k8s_openapi::api::core::v1::{Namespace, Pod, Service};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use torii_resource::kinds::Dataplane;
+use torii_resource::kinds::{Dataplane, Mesh};
 use torii_resource::{Kind as _, ResourceKey};
-use torii_runtime::clock;
 
 use super::dataplane::PodRole;
-use super::identity::LIFE;
 use super::known::{Id, Known, Seen, Touched};
+use super::origin::{BROUGHT, PodOrigin};
+use super::proofs::Proofs;
 use super::seen::SeenPod;
+use super::sweep::key;
 use crate::api::{ClusterApi, Collection, Followed, Sighting, follow};
-use crate::documents::{ClusterHome, Desk, ORIGIN};
+use crate::documents::{ClusterHome, Desk};
 use crate::events::{EventBook, EventSubject};
-use crate::instance::gateways_of;
-use crate::plane::{Plane, PlaneChanges};
+use crate::plane::{Plane, PlaneChanges, ProxyKeys};
 use crate::turns::Turns;
 
-/// Services that are written at a time, and in a round.
-const AT_ONCE: usize = 8;
-const ROUND: usize = 64;
-/// Pause before a token's Secret is written again, for which a pod waits.
-const SOON: Duration = Duration::from_secs(2);
+/// Objects that are written at a time, and in a round.
+pub(super) const AT_ONCE: usize = 8;
+pub(super) const ROUND: usize = 64;
 /// Interval at which one looks whose token is to be renewed.
 const LOOK: Duration = Duration::from_secs(3600);
-
-/// By this label we know the Dataplanes of pods when those are gone.
-pub(super) fn pods_of(cluster: &str) -> String {
-    format!("{cluster}.pods")
-}
 
 /// Connections and settings of the loop that [`keep`] runs.
 #[derive(Clone, Debug)]
@@ -48,8 +40,8 @@ pub(crate) struct PodKeeping {
     pub(crate) zone: Plane,
     /// CA certificate of the zone (PEM).
     pub(crate) ca: String,
-    /// Id that tells this cluster from others.
-    pub(crate) cluster: String,
+    /// What tells this cluster and its zone from others.
+    pub(crate) origin: PodOrigin,
     /// Recorder of what has happened to pods.
     pub(crate) events: EventBook,
 }
@@ -57,6 +49,7 @@ pub(crate) struct PodKeeping {
 enum News {
     Seen(Box<Seen>),
     Plane(PlaneChanges),
+    Keys(ProxyKeys),
 }
 
 /// Keeps the Dataplanes of pods as the pods are. Does not end.
@@ -77,7 +70,13 @@ pub(crate) async fn keep(pods: PodKeeping) {
         &tell,
         Seen::Namespace,
     ));
-    const KINDS: &[&str] = &[Dataplane::DESCRIPTOR.name];
+    let keys = tell.clone();
+    sources.spawn(pods.zone.clone().follow_keys(move |news| {
+        let keys = keys.clone();
+        async move { keys.send(News::Keys(news)).await.is_ok() }
+    }));
+    // Whoever waits for his mesh hears of that too.
+    const KINDS: &[&str] = &[Dataplane::DESCRIPTOR.name, Mesh::DESCRIPTOR.name];
     sources.spawn(pods.zone.clone().follow(KINDS, move |changes| {
         let tell = tell.clone();
         async move { tell.send(News::Plane(changes)).await.is_ok() }
@@ -98,7 +97,7 @@ pub(crate) async fn keep(pods: PodKeeping) {
             // It ends only by a fault of ours: whoever watches over the loop begins again.
             _ = sources.join_next() => return,
             () = sleep_until(next) => {}
-            _ = look.tick() => book.unproven.extend(book.known.pods().cloned()),
+            _ = look.tick() => book.proofs.look_at(book.known.pods().cloned()),
         }
         book.write(&pods).await;
     }
@@ -134,18 +133,13 @@ struct Book {
     desk: Desk,
     /// Whether everything was known once, and the desk has it.
     begun: bool,
-    /// Whether it was looked for gateways whose pods have gone while nobody looked.
+    /// Whether it was looked for proxies whose pods have gone while nobody looked.
     swept: bool,
     /// Last complaint about each pod that something is wrong with.
     complaints: BTreeMap<Id, String>,
     /// Services that may need annotations.
     unmarked: Turns<Id>,
-    /// Pods that may need a token, and when they got their last one.
-    unproven: BTreeSet<Id>,
-    proven: BTreeMap<Id, Timestamp>,
-    /// Pods that got none, with the reason, and when they are looked at again: after all others, who must not wait for them.
-    denied: BTreeMap<Id, String>,
-    unanswered: Option<Instant>,
+    proofs: Proofs,
     events: EventBook,
 }
 
@@ -155,31 +149,23 @@ impl Book {
             // Every pod's proxy has the name of its namespace behind its own, in whichever it is.
             namespace: String::new(),
             // Not those Dataplanes that are objects of the cluster: they are somebody else's to keep.
-            cluster: pods_of(&pods.cluster),
+            cluster: pods.origin.pods(),
         };
         Self {
-            known: Known::default(),
+            known: Known::new(&pods.origin.namespace),
             desk: Desk::new(home),
             begun: false,
             swept: false,
             complaints: BTreeMap::new(),
             unmarked: Turns::default(),
-            unproven: BTreeSet::new(),
-            proven: BTreeMap::new(),
-            denied: BTreeMap::new(),
-            unanswered: None,
+            proofs: Proofs::default(),
             events: pods.events.clone(),
         }
     }
 
     fn next_try(&self) -> Option<Instant> {
         let marks = (self.unmarked.next_try(Instant::now())).filter(|_| self.begun);
-        let tokens = if self.unproven.is_empty() {
-            self.unanswered
-        } else {
-            Some(Instant::now())
-        };
-        let tokens = tokens.filter(|_| self.begun);
+        let tokens = self.proofs.next_try().filter(|_| self.begun);
         let written = self.desk.next_try().filter(|_| self.begun);
         marks.into_iter().chain(tokens).chain(written).min()
     }
@@ -190,14 +176,23 @@ impl Book {
             services,
             left,
         } = match news {
-            News::Plane(changes) => return self.desk.hear(&changes),
+            News::Plane(changes) => {
+                let mut changed = changes.changes.iter();
+                if changed.any(|change| change.kind == Mesh::DESCRIPTOR.name) {
+                    self.proofs.look_again();
+                }
+                return self.desk.hear(&changes);
+            }
+            News::Keys(keys) => {
+                return self.proofs.take_keys(keys, self.known.pods().cloned());
+            }
             News::Seen(seen) => self.known.take(*seen),
         };
-        for key in left {
-            self.desk.forget(&Dataplane::DESCRIPTOR, key);
+        for (key, kind) in left {
+            self.desk.forget(kind, key);
         }
         self.unmarked.extend(services);
-        self.unproven.extend(pods.iter().cloned());
+        self.proofs.look_at(pods.iter().cloned());
         if !self.known.is_complete() {
             return;
         }
@@ -225,7 +220,7 @@ impl Book {
     /// Decides what the zone shall have of a pod. What is wrong with it is told once.
     fn look(&mut self, id: &Id) -> Looked {
         let Some((pod, role)) = self.known.role(id) else {
-            self.proven.remove(id);
+            self.proofs.forget(id);
             if self.complaints.remove(id).is_some() {
                 self.desk.sweep_again(&Dataplane::DESCRIPTOR);
             }
@@ -268,9 +263,9 @@ impl Book {
             })
         };
         self.desk.sweep(&pods.zone, stays).await;
-        self.swept = self.swept || self.sweep_gateways(pods).await.is_some();
+        self.swept = self.swept || self.sweep_brought(pods).await.is_some();
         // First of all: pods wait for it.
-        self.prove(pods).await;
+        self.proofs.prove(&self.known, pods).await;
         self.desk.delete(&pods.zone).await;
         self.desk.write(&pods.zone).await;
         for outcome in self.desk.outcomes() {
@@ -289,79 +284,27 @@ impl Book {
         self.mark(&pods.api).await;
     }
 
-    /// Finds Dataplanes of gateways whose pods are gone. `None`: somebody did not answer.
-    async fn sweep_gateways(&mut self, pods: &PodKeeping) -> Option<()> {
-        let (dataplanes, _) = pods.zone.list(&Dataplane::DESCRIPTOR).await.ok()?;
-        let origin = gateways_of(&pods.cluster);
-        for dataplane in dataplanes {
-            let text = |field: &str| dataplane[field].as_str().unwrap_or_default();
-            let Some((name, namespace)) = text("name").rsplit_once('.') else {
-                continue;
-            };
-            if dataplane["labels"][ORIGIN] != origin.as_str() {
-                continue;
-            }
-            let id = (namespace.to_owned(), name.to_owned());
-            if self.known.pod(&id).is_some_and(|pod| !pod.has_ended()) {
-                // When it goes that is told. There may be thousands, and new pods wait for the end of this.
-                continue;
-            }
-            // It may be newer than what is known.
-            let collection = Collection::of::<Pod>(Some(namespace));
-            let pod: Option<SeenPod> = pods.api.get(&collection, name).await.ok()?;
-            if pod.is_none_or(|pod| pod.has_ended()) {
-                let key = ResourceKey::of::<Dataplane>(text("mesh"), text("name"));
-                self.desk.forget(&Dataplane::DESCRIPTOR, key);
+    /// Finds what gateways, ingresses and egresses have brought whose pods are gone. `None`: somebody did not answer.
+    async fn sweep_brought(&mut self, pods: &PodKeeping) -> Option<()> {
+        for kind in BROUGHT {
+            let (resources, _) = pods.zone.list(kind).await.ok()?;
+            for resource in resources {
+                let Some(id) = pods.origin.brought_by(kind, &resource) else {
+                    continue;
+                };
+                if self.known.pod(&id).is_some_and(|pod| !pod.has_ended()) {
+                    // When it goes that is told. There may be thousands, and new pods wait for the end of this.
+                    continue;
+                }
+                // It may be newer than what is known.
+                let collection = Collection::of::<Pod>(Some(&id.0));
+                let pod: Option<SeenPod> = pods.api.get(&collection, &id.1).await.ok()?;
+                if pod.is_none_or(|pod| pod.has_ended()) {
+                    self.desk.forget(kind, key(kind, &resource));
+                }
             }
         }
         Some(())
-    }
-
-    /// Makes tokens for pods that need one.
-    async fn prove(&mut self, pods: &PodKeeping) {
-        let is_due = |until: &mut Instant| *until <= Instant::now();
-        if self.unproven.is_empty() && self.unanswered.take_if(is_due).is_some() {
-            self.unproven.extend(self.denied.keys().cloned());
-        }
-        let now = clock::now();
-        let mut needy = Vec::new();
-        while needy.len() < ROUND
-            && let Some(id) = self.unproven.pop_first()
-        {
-            let made = self.proven.get(&id).copied();
-            match self.known.pod(&id).filter(|pod| pod.needs_token(made, now)) {
-                Some(pod) => needy.push((id, pod, self.known.mesh(pod))),
-                None => {
-                    self.denied.remove(&id);
-                }
-            }
-        }
-        let proven = needy.into_iter().map(|(id, pod, mesh)| async move {
-            let made = prove(pods, pod, mesh).await;
-            (id, made.map_err(|reason| (subject(pod), reason)))
-        });
-        let mut proven = futures::stream::iter(proven).buffer_unordered(AT_ONCE);
-        while let Some((id, made)) = proven.next().await {
-            match made {
-                Ok(()) => {
-                    self.denied.remove(&id);
-                    self.proven.insert(id, now);
-                }
-                Err((about, reason)) => {
-                    // Once: each event is an object of the cluster.
-                    if self.denied.get(&id) != Some(&reason) {
-                        tracing::warn!(
-                            pod = id.1,
-                            reason,
-                            "a pod's proxy gets no token: trying again"
-                        );
-                        (self.events).tell(&about, true, "NoProxyToken", &reason);
-                        self.denied.insert(id, reason);
-                    }
-                    self.unanswered = Some(Instant::now() + SOON);
-                }
-            }
-        }
     }
 
     /// Tells ingress controllers to send to Services that are in the mesh.
@@ -393,21 +336,6 @@ impl Book {
     }
 }
 
-async fn prove(pods: &PodKeeping, pod: &SeenPod, mesh: &str) -> Result<(), String> {
-    let meta = &pod.metadata;
-    let name = format!("{}.{}", meta.name, meta.namespace);
-    let token = pods.zone.proxy_token(mesh, &name, LIFE).await;
-    let secret = pod.identity(&token.map_err(|error| error.to_string())?, &pods.ca);
-    let collection = Collection::of::<Secret>(Some(&meta.namespace));
-    let name = pod.secret().unwrap_or_default();
-    let written = pods.api.apply::<Value>(&collection, name, &secret).await;
-    match written {
-        // Its namespace goes, and the pod with it.
-        Err(error) if error.is_absent() => Ok(()),
-        written => written.map(drop).map_err(|error| error.to_string()),
-    }
-}
-
 /// Decision about the Dataplane of a pod.
 enum Looked {
     /// Dataplane that the zone shall have.
@@ -422,7 +350,7 @@ fn named((namespace, name): &Id) -> Value {
     json!({ "metadata": { "name": name, "namespace": namespace } })
 }
 
-fn subject(pod: &SeenPod) -> EventSubject {
+pub(super) fn subject(pod: &SeenPod) -> EventSubject {
     EventSubject {
         api_version: "v1".to_owned(),
         kind: "Pod".to_owned(),

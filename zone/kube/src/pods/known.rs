@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use torii_resource::ResourceKey;
 use torii_resource::kinds::Dataplane;
+use torii_resource::{Descriptor, Kind as _, ResourceKey};
 
 use super::dataplane::{PodRole, role};
 use super::seen::{SeenMeta, SeenPod, SeenService, Texts};
@@ -24,6 +24,8 @@ pub(super) enum Seen {
 /// State of the cluster. `None`: nobody has told yet.
 #[derive(Default)]
 pub(super) struct Known {
+    /// Namespace of the control plane.
+    home: String,
     pods: Option<BTreeMap<Id, SeenPod>>,
     services: Option<BTreeMap<Id, SeenService>>,
     namespaces: Option<BTreeMap<Id, NamespaceMeta>>,
@@ -34,17 +36,12 @@ pub(super) struct Known {
 pub(super) struct Touched {
     pub(super) pods: BTreeSet<Id>,
     pub(super) services: BTreeSet<Id>,
-    /// Dataplanes that proxies have brought whose pods are gone. A zone cannot tell those from proxies that are cut off.
-    pub(super) left: BTreeSet<ResourceKey>,
+    /// What proxies have brought whose pods are gone. A zone cannot tell those from proxies that are cut off.
+    pub(super) left: BTreeMap<ResourceKey, &'static Descriptor>,
 }
 
 fn id(meta: &SeenMeta) -> Id {
     (meta.namespace.clone(), meta.name.clone())
-}
-
-/// Returns the key under which the proxy of a pod brings its Dataplane.
-pub(super) fn brought(mesh: &str, (namespace, name): &Id) -> ResourceKey {
-    ResourceKey::of::<Dataplane>(mesh, &format!("{name}.{namespace}"))
 }
 
 /// Takes what is seen into what is known. Returns what has changed, with what it was before.
@@ -87,6 +84,30 @@ fn take<K: PartialEq>(
 }
 
 impl Known {
+    /// `home`: the namespace of the control plane.
+    pub(super) fn new(home: &str) -> Self {
+        Self {
+            home: home.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns what the proxy of a pod has brought. Ingresses and egresses have the names of their pods alone: one of another namespace would be
+    /// somebody else's.
+    fn brought(
+        &self,
+        pod: &SeenPod,
+        (namespace, name): &Id,
+    ) -> Option<(ResourceKey, &'static Descriptor)> {
+        let Some(kind) = pod.zone_proxy() else {
+            let name = format!("{name}.{namespace}");
+            let key = ResourceKey::of::<Dataplane>(self.mesh(pod), &name);
+            return Some((key, &Dataplane::DESCRIPTOR));
+        };
+        let key = ResourceKey::new(kind.name, "", name);
+        (*namespace == self.home).then_some((key, kind))
+    }
+
     pub(super) fn take(&mut self, seen: Seen) -> Touched {
         let mut touched = Touched::default();
         match seen {
@@ -103,9 +124,8 @@ impl Known {
                 for (id, before) in changed {
                     let is_here = self.pod(&id).is_some_and(|pod| !pod.has_ended());
                     let before = before.filter(|pod| !is_here && pod.brings_its_own());
-                    touched
-                        .left
-                        .extend(before.map(|pod| brought(self.mesh(&pod), &id)));
+                    let left = before.and_then(|pod| self.brought(&pod, &id));
+                    touched.left.extend(left);
                     touched.pods.insert(id);
                 }
             }

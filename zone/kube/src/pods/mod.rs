@@ -7,6 +7,8 @@ mod identity;
 mod inbound;
 mod keeper;
 mod known;
+mod origin;
+mod proofs;
 mod seen;
 mod sweep;
 #[cfg(test)]
@@ -15,5 +17,6 @@ mod upstream;
 mod workload;
 
 pub(crate) use keeper::{PodKeeping, keep};
+pub(crate) use origin::PodOrigin;
 pub(crate) use seen::{SIDECAR, Texts, switch};
 pub(crate) use sweep::sweep;

@@ -1,67 +1,96 @@
-//! Dataplanes whose pods went while no control plane led: nobody is to be sent there.
+//! What proxies in pods had at the zone, when their pods went while no control plane led: nobody is to be sent there.
 
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
-use torii_resource::kinds::Dataplane;
-use torii_resource::{Kind as _, ResourceKey};
+use torii_resource::{Descriptor, ResourceKey};
 
-use super::keeper::pods_of;
+use super::known::Id;
+use super::origin::{BROUGHT, PodOrigin};
 use super::seen::SeenPod;
 use crate::api::{ClusterApi, Collection, Followed, list};
-use crate::documents::ORIGIN;
-use crate::instance::gateways_of;
 use crate::plane::Plane;
 
-/// Deletes these Dataplanes.
+/// Deletes it.
 ///
 /// # Errors
 /// A sentence that says who did not answer, or refused.
-pub(crate) async fn sweep(api: &ClusterApi, zone: &Plane, cluster: &str) -> Result<(), String> {
-    let kind = &Dataplane::DESCRIPTOR;
-    let dataplanes = zone.list(kind).await;
-    let (dataplanes, _) = dataplanes.map_err(|error| error.to_string())?;
+pub(crate) async fn sweep(
+    api: &ClusterApi,
+    zone: &Plane,
+    origin: &PodOrigin,
+) -> Result<(), String> {
+    let mut all = Vec::new();
+    for kind in BROUGHT {
+        let resources = zone.list(kind).await;
+        all.push((kind, resources.map_err(|error| error.to_string())?.0));
+    }
     // After them: whoever has no pod now has lost it.
     let pods = Followed::all(Collection::of::<Pod>(None));
     let pods = list(api, &pods).await;
     let (pods, _) = pods.map_err(|error| error.to_string())?;
-    for key in deserted(&dataplanes, &pods, cluster) {
-        let deleted = zone.delete(kind, &key).await;
-        deleted.map_err(|error| error.to_string())?;
-        tracing::info!(resource = %key, "deleted: its pod went while nobody led");
+    for (kind, resources) in all {
+        for key in deserted(kind, &resources, &pods, origin) {
+            let deleted = zone.delete(kind, &key).await;
+            deleted.map_err(|error| error.to_string())?;
+            tracing::info!(resource = %key, "deleted: its pod went while nobody led");
+        }
     }
     Ok(())
 }
 
-/// Dataplanes of this cluster's pods without such a pod. PURE.
-fn deserted(dataplanes: &[Value], pods: &[SeenPod], cluster: &str) -> Vec<ResourceKey> {
+/// The resources of this cluster's pods without such a pod. PURE.
+fn deserted(
+    kind: &Descriptor,
+    resources: &[Value],
+    pods: &[SeenPod],
+    origin: &PodOrigin,
+) -> Vec<ResourceKey> {
     let present = pods.iter().filter(|pod| !pod.has_ended());
-    let present: BTreeSet<String> = present
-        .map(|pod| format!("{}.{}", pod.metadata.name, pod.metadata.namespace))
+    let present: BTreeSet<Id> = present
+        .map(|pod| (pod.metadata.namespace.clone(), pod.metadata.name.clone()))
         .collect();
-    let origins = [pods_of(cluster), gateways_of(cluster)];
-    let ours = dataplanes.iter().filter(|dataplane| {
-        let origin = dataplane["labels"][ORIGIN].as_str();
-        origin.is_some_and(|origin| origins.iter().any(|one| one == origin))
+    let lost = resources.iter().filter(|resource| {
+        let pod = origin.brought_by(kind, resource);
+        let pod = pod.or_else(|| origin.made_for(kind, resource));
+        pod.is_some_and(|pod| !present.contains(&pod))
     });
-    let text = |dataplane: &Value, field: &str| {
-        let text = dataplane[field].as_str();
-        text.unwrap_or_default().to_owned()
-    };
-    ours.map(|one| ResourceKey::of::<Dataplane>(&text(one, "mesh"), &text(one, "name")))
-        .filter(|key| !present.contains(&key.name))
-        .collect()
+    lost.map(|resource| key(kind, resource)).collect()
+}
+
+/// The key of a resource as REST shows it.
+pub(super) fn key(kind: &Descriptor, resource: &Value) -> ResourceKey {
+    let text = |field: &str| resource[field].as_str().unwrap_or_default();
+    ResourceKey::new(kind.name, text("mesh"), text("name"))
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use torii_resource::Kind as _;
+    use torii_resource::kinds::{Dataplane, ZoneEgress};
 
     use super::*;
+    use crate::documents::ORIGIN;
 
     #[test]
     fn only_what_a_pod_of_this_cluster_has_left_goes() {
+        let pods = json!([
+            { "metadata": { "name": "here", "namespace": "sales" }, "status": { "phase": "Running" } },
+            { "metadata": { "name": "ended", "namespace": "sales" }, "status": { "phase": "Failed" } },
+            { "metadata": { "name": "out", "namespace": "system" }, "status": { "phase": "Running" } },
+        ]);
+        let pods: Vec<SeenPod> = serde_json::from_value(pods).unwrap();
+        let origin = PodOrigin {
+            cluster: "c".to_owned(),
+            zone: "east".to_owned(),
+            namespace: "system".to_owned(),
+        };
+        let names = |kind, resources: &[Value]| -> Vec<String> {
+            let deserted = deserted(kind, resources, &pods, &origin).into_iter();
+            deserted.map(|key| key.name).collect()
+        };
         let dataplane = |name: &str, origin: &str| json!({ "mesh": "default", "name": name, "labels": { ORIGIN: origin } });
         let dataplanes = [
             dataplane("here.sales", "c.pods"),
@@ -73,14 +102,17 @@ mod tests {
             json!({ "mesh": "default", "name": "machine" }),
             dataplane("gone.sales", "d.pods"),
         ];
-        let pods = json!([
-            { "metadata": { "name": "here", "namespace": "sales" }, "status": { "phase": "Running" } },
-            { "metadata": { "name": "ended", "namespace": "sales" }, "status": { "phase": "Failed" } },
-        ]);
-        let pods: Vec<SeenPod> = serde_json::from_value(pods).unwrap();
-        let deserted = deserted(&dataplanes, &pods, "c");
-        let names = deserted.iter().map(|key| key.name.as_str());
         let wanted = ["gone.sales", "ended.sales", "gone-gateway.sales"];
-        assert!(names.eq(wanted), "{deserted:?}");
+        assert_eq!(names(&Dataplane::DESCRIPTOR, &dataplanes), wanted);
+
+        let egress = |name: &str, place: &str| json!({ "name": name, "labels": { "torii.io/pod-of": place } });
+        let egresses = [
+            egress("out", "east.system"),
+            egress("gone", "east.system"),
+            // That of another zone, which every zone knows, and a machine's.
+            egress("other", "west.system"),
+            json!({ "name": "machine" }),
+        ];
+        assert_eq!(names(&ZoneEgress::DESCRIPTOR, &egresses), ["gone"]);
     }
 }

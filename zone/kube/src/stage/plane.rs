@@ -63,6 +63,10 @@ async fn answer(
             let labels = json!({ "torii.io/cluster": "c-1.pods" });
             json!({ "items": [{ "type": "Dataplane", "mesh": "default", "name": "a.sales", "labels": labels }] })
         }
+        (Method::GET, "/zoneegresses") => {
+            let labels = json!({ "torii.io/pod-of": "east.torii-system" });
+            json!({ "items": [{ "type": "ZoneEgress", "name": "before", "labels": labels }] })
+        }
         (Method::GET, "/torii/status") => json!({ "role": "zone", "name": "east", "zones": zones }),
         // Nothing changes there by itself.
         (Method::GET, "/torii/watch") => std::future::pending().await,

@@ -1,6 +1,8 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use torii_resource::Kind as _;
+use torii_resource::kinds::Secret;
 
 use super::cluster::PlayedCluster;
 use super::plane::PlayedPlane;
@@ -9,7 +11,7 @@ use crate::documents::{self, ClusterHome, Documents};
 use crate::events::EventBook;
 use crate::instance::{self, GatewaySettings, Keeping};
 use crate::plane::Plane;
-use crate::pods::{self, PodKeeping};
+use crate::pods::{self, PodKeeping, PodOrigin};
 
 fn keep_pods(api: ClusterApi, zone: Plane) -> impl Future<Output = ()> {
     pods::keep(PodKeeping {
@@ -17,7 +19,11 @@ fn keep_pods(api: ClusterApi, zone: Plane) -> impl Future<Output = ()> {
         api,
         zone,
         ca: "pem".to_owned(),
-        cluster: "c-1".to_owned(),
+        origin: PodOrigin {
+            cluster: "c-1".to_owned(),
+            zone: "east".to_owned(),
+            namespace: "torii-system".to_owned(),
+        },
     })
 }
 
@@ -143,6 +149,34 @@ async fn what_the_zone_has_of_a_pod_with_a_wrong_word_goes_with_the_pod() {
 }
 
 #[tokio::test]
+async fn an_egress_whose_pod_was_lost_is_missed_by_nobody() {
+    let (cluster, api) = PlayedCluster::open().await;
+    let (door, zone) = PlayedPlane::open(json!([])).await;
+    let pod = |name: &str, namespace: &str| {
+        let annotations = json!({ "kuma.io/egress": "enabled" });
+        let metadata = json!({ "name": name, "namespace": namespace, "annotations": annotations });
+        let containers = json!([{ "name": "egress", "args": ["--dataplane={}"] }]);
+        json!({ "metadata": metadata, "spec": { "containers": containers }, "status": { "podIP": "10.1.0.7" } })
+    };
+    cluster.put("pods", pod("foreign", "sales"));
+    cluster.put("pods", pod("last", "torii-system"));
+    let kept = keep_pods(api, zone);
+    let scene = async {
+        // Nobody looked when this one went.
+        door.until_told("DELETE /zoneegresses/before").await;
+        cluster.delete("pods", "sales", "foreign");
+        cluster.delete("pods", "torii-system", "last");
+        door.until_told("DELETE /zoneegresses/last").await;
+        // Whoever may create pods in any namespace does not take away an egress of that name.
+        assert!(!door.was_told("DELETE /zoneegresses/foreign"));
+    };
+    tokio::select! {
+        () = kept => panic!("the loop has ended"),
+        () = scene => {}
+    }
+}
+
+#[tokio::test]
 async fn objects_go_through_the_door_and_hear_of_it() {
     let (cluster, api) = PlayedCluster::open().await;
     let (door, plane) = PlayedPlane::open(json!([])).await;
@@ -157,6 +191,7 @@ async fn objects_go_through_the_door_and_hear_of_it() {
         events: EventBook::open(api.clone()).0,
         api,
         plane,
+        kinds: documents::kinds().collect(),
         home,
     });
     let scene = async {
@@ -219,6 +254,7 @@ async fn what_nobody_may_change_keeps_no_other_waiting() {
         events: EventBook::open(api.clone()).0,
         api: api.clone(),
         plane: plane.clone(),
+        kinds: documents::kinds().collect(),
         home: ClusterHome::default(),
     });
     let scene = async {
@@ -252,6 +288,7 @@ async fn an_event_is_told_when_the_status_says_it_and_once() {
         events,
         api,
         plane,
+        kinds: documents::kinds().collect(),
         home: ClusterHome::default(),
     });
     let told_of = |events: &[Value], name: &str| {
@@ -275,6 +312,44 @@ async fn an_event_is_told_when_the_status_says_it_and_once() {
         () = kept => panic!("the loop has ended"),
         () = told => panic!("the book is closed"),
         told = tokio::time::timeout(Duration::from_secs(60), scene) => told.unwrap(),
+    }
+}
+
+#[tokio::test]
+async fn why_a_secret_is_refused_is_told_by_an_event() {
+    let (cluster, api) = PlayedCluster::open().await;
+    let (_door, plane) = PlayedPlane::open(json!([])).await;
+    let secret = |name: &str, wrong: bool| {
+        let metadata = json!({ "name": name, "namespace": "torii-system" });
+        json!({ "metadata": metadata, "type": "system.kuma.io/secret", "data": { "value": "QQ==" }, "spec": { "wrong": wrong } })
+    };
+    cluster.put("secrets", secret("good", false));
+    cluster.put("secrets", secret("site", true));
+    let (events, told) = EventBook::open(api.clone());
+    let kept = documents::keep(Documents {
+        events,
+        api,
+        plane,
+        kinds: vec![&Secret::DESCRIPTOR],
+        home: ClusterHome::default(),
+    });
+    let scene = cluster.until_all("events", |all| {
+        let [event] = all else { return false };
+        let about = &event["involvedObject"];
+        assert_eq!(
+            (&about["apiVersion"], &about["kind"], &about["name"]),
+            (&"v1".into(), &"Secret".into(), &"site".into())
+        );
+        assert_eq!(
+            (&event["type"], &event["message"]),
+            (&"Warning".into(), &"spec.wrong: must not be".into())
+        );
+        true
+    });
+    tokio::select! {
+        () = kept => panic!("the loop has ended"),
+        () = told => panic!("the book is closed"),
+        () = scene => {}
     }
 }
 

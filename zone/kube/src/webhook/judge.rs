@@ -8,7 +8,7 @@ use torii_resource::format::{self, FormatError, ReadOptions};
 use torii_resource::registry;
 use torii_resource::{Mode, Violations, admit};
 
-use crate::documents::{ClusterHome, HeldObject};
+use crate::documents::{self, ClusterHome, HeldObject};
 use crate::injection::Injected;
 use crate::instance::GatewayInstance;
 
@@ -83,6 +83,8 @@ impl AdmissionAnswer {
 pub(crate) struct Judge {
     /// Mode of the plane that takes what is written here.
     pub(crate) mode: Mode,
+    /// Mode of a zone in the same pod, which takes what that one does not.
+    pub(crate) beside: Option<Mode>,
     /// Whether gateways run in this cluster.
     pub(crate) gateways: bool,
     pub(crate) home: ClusterHome,
@@ -139,8 +141,9 @@ impl Judge {
         let Some(known) = known else {
             return Ok(());
         };
-        if let Mode::Zone(zone) = &self.mode
-            && !known.descriptor.sync.writable_in(&self.mode)
+        let mode = documents::taker(&known.descriptor, &self.mode, self.beside.as_ref());
+        if let Mode::Zone(zone) = mode
+            && !known.descriptor.sync.writable_in(mode)
         {
             return Err(Refusal::forbidden(format!(
                 "{} is written at the global control plane, and this is zone {zone}: apply it there, and it comes here by itself",
@@ -158,7 +161,7 @@ impl Judge {
             FormatError::Syntax { .. } => Refusal::text(error.to_string()),
         })?;
         warnings.extend(read.warnings.iter().map(ToString::to_string));
-        match admit(&read.resource, None, &self.mode) {
+        match admit(&read.resource, None, mode) {
             Ok(_) => Ok(()),
             Err(violations) => Err(Refusal::of(&violations)),
         }

@@ -139,6 +139,7 @@ mod tests {
     async fn half_sent_questions_are_few_and_short() {
         let judge = Judge {
             mode: Mode::Global,
+            beside: None,
             gateways: false,
             home: ClusterHome::default(),
         };

@@ -7,6 +7,7 @@ use crate::documents::ClusterHome;
 fn asked(mode: Mode, gateways: bool, operation: &str, object: Value) -> Value {
     let judge = Judge {
         mode,
+        beside: None,
         gateways,
         home: ClusterHome::default(),
     };

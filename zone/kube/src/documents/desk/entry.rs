@@ -1,18 +1,31 @@
 //! An object of the cluster with its resource, and what its status says.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use torii_resource::kinds::{GlobalSecret, Secret};
+use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
 use torii_resource::{Descriptor, Kind as _, ResourceKey, Scope};
 
 use super::Id;
 use crate::conditions::{Finding, Truth, settled};
 use crate::documents::object::HeldObject;
 use crate::documents::secrets;
-use crate::documents::served::{problems, served, unserved};
+use crate::documents::served::{SERVED, problems, served, unserved};
 use crate::events::EventSubject;
 use crate::plane::{PlaneProblem, PlaneStatus};
+
+/// The first pause after a refusal, which may be over soon (the mesh comes), and the longest.
+const PAUSE: Duration = Duration::from_secs(1);
+pub(super) const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+
+/// Returns the pause before the next try after so many others.
+pub(super) fn pause(others: u32) -> Duration {
+    let doubled = 1_u32.checked_shl(others).unwrap_or(u32::MAX);
+    PAUSE.saturating_mul(doubled).min(LONGEST_PAUSE)
+}
 
 /// An object and its resource.
 pub(super) struct Entry {
@@ -30,11 +43,46 @@ pub(super) struct Entry {
     /// Time of the next write; `None`: the object is written, or never will be.
     pub(super) due: Option<Instant>,
     pub(super) failures: u32,
+    /// Time at which the plane has taken it last.
+    pub(super) written: Option<Instant>,
+    /// Times that it was put back lately because somebody else had changed the resource, and the last of them.
+    pub(super) put_back: Option<(u32, Instant)>,
 }
 
 impl Entry {
     pub(super) fn subject(&self, (kind, namespace, name): &Id) -> EventSubject {
-        EventSubject::ours(kind, (namespace, name, &self.held.uid))
+        let subject = EventSubject::ours(kind, (namespace, name, &self.held.uid));
+        if !self.is_secret() {
+            return subject;
+        }
+        EventSubject {
+            api_version: "v1".to_owned(),
+            kind: Secret::DESCRIPTOR.name.to_owned(),
+            ..subject
+        }
+    }
+
+    /// Whether a change of these resources is a reason to write it again: somebody else has changed its own, or what it waits for may have come.
+    pub(super) fn is_concerned(&self, changed: &BTreeSet<ResourceKey>) -> bool {
+        let Some(key) = &self.key else { return false };
+        let waits =
+            || self.refused.is_some() && changed.contains(&ResourceKey::of::<Mesh>("", &key.mesh));
+        changed.contains(key) || waits()
+    }
+
+    /// It is written again soon. Whoever changes its resource time and again, such as another program that has another version of it, finds it put
+    /// back after longer and longer pauses: else both would do nothing else.
+    pub(super) fn put_back(&mut self, now: Instant) {
+        let lately = self
+            .put_back
+            .filter(|(_, last)| now.duration_since(*last) < 2 * LONGEST_PAUSE);
+        let times = lately.map_or(0, |(times, _)| times.saturating_add(1));
+        self.put_back = Some((times, now));
+        let due = match times {
+            0 => now,
+            _ => now + pause(times - 1),
+        };
+        self.due = Some(self.due.map_or(due, |known| known.min(due)));
     }
 
     /// Core Secrets have no place for it.
@@ -44,7 +92,14 @@ impl Entry {
 
     /// Whether proxies have something of it.
     fn is_served(&self) -> bool {
-        self.kind.scope == Scope::Mesh && !self.kind.is_carried()
+        self.kind.scope == Scope::Mesh && !self.kind.is_carried() && !self.is_secret()
+    }
+
+    /// Whether every proxy had it when that was said last.
+    pub(super) fn was_served(&self) -> bool {
+        let conditions = self.held.status["conditions"].as_array();
+        let mut conditions = conditions.into_iter().flatten();
+        conditions.any(|one| one["type"] == SERVED && one["status"] == "True")
     }
 
     /// The Secret for want of which it is not served.

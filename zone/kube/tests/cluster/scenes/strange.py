@@ -3,7 +3,7 @@
 import json
 import pathlib
 
-from chart import GATEWAY, INSTANCE, KUMA, SYSTEM, gateway, ready, torii
+from chart import GATEWAY, INSTANCE, KUMA, ROUTE, SYSTEM, gateway, ready, torii
 from visitors import Visitors, answer
 
 OBJECTS = pathlib.Path(__file__).with_suffix(".yaml").read_text()
@@ -22,6 +22,7 @@ def play(cluster):
     types(cluster)
     lost(cluster)
     moved(cluster)
+    keys(cluster)
 
 
 def services(cluster):
@@ -111,3 +112,17 @@ def moved(cluster):
     cluster.until("a mesh that is not there is said", lambda: said() == ("False", "NoMesh"))
     cluster.kubectl("apply -f -", GATEWAY)
     cluster.until("back in its mesh the gateway answers", lambda: said()[0] == "True" and answer(gateway(cluster)) == "first")
+
+
+def keys(cluster):
+    """The keys that sign tokens are changed, as people do it by the book. Whoever runs in the cluster has tokens of the old ones."""
+    torii(cluster, "tokens rotate user")
+    torii(cluster, "delete globalsecret user-token-signing-key-1")
+    cluster.kubectl("apply -f -", ROUTE.replace("edge-gateway-route", "new-key").replace("value: /", "value: /new-key"))
+    cluster.until("what kubectl writes is taken as before", lambda: answer(gateway(cluster), "/new-key") == "first")
+    cluster.kubectl("delete meshgatewayroute new-key")
+
+    mark = lambda: cluster.api.find(DEPLOYMENT)["metadata"]["annotations"]["torii.io/proxy-token"]
+    before, context = mark(), "--config-file /data/.local/share/torii/zone-default/context.yaml"
+    torii(cluster, f"tokens rotate dataplane --mesh default {context}", container="zone")
+    cluster.until("gateways have tokens of the new key", lambda: mark() != before)

@@ -37,6 +37,7 @@ def play(clusters):
     address = lambda: east.api.find("/api/v1/namespaces/default/services/api-gateway")["status"]["loadBalancer"]["ingress"][0]["ip"]
     east.until("so does an API gateway, by an ExternalName Service", lambda: answer(address(), port=80) == "first")
     east.until("what is the global's is refused in a zone", lambda: is_refused(east, MESH, "at the global control plane"))
+    desertion(west)
 
     with Visitors(gateway(east), "first", "second"):
         hub.kubectl(["apply", "-f", "-"], MESH + "  routing: { zoneEgress: true }\n")
@@ -55,6 +56,14 @@ def play(clusters):
         change(hub, east, "anew")
         hub.until("what went while the global was away does not come back", lambda: sum(
             "edge-gateway-" in line for line in torii(hub, "get dataplanes").splitlines()) == 1)
+
+
+def desertion(zone):
+    """An egress whose pod is gone without a word is not missed for ever, nor sent to."""
+    pod = zone.kubectl(f"get pods -n {SYSTEM} -l app=torii-egress -o name").stdout.split()[0]
+    zone.kubectl(f"delete {pod} -n {SYSTEM} --force --grace-period=0")
+    known = lambda: zone.node.pod(SYSTEM, leaders(zone)[0][0]).container("zone").run(["torii", "get", "zoneegresses"])
+    zone.until("nobody misses an egress that was lost", lambda: pod.removeprefix("pod/") not in known())
 
 
 def leaders(zone):
