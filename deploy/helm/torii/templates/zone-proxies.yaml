@@ -17,7 +17,7 @@
 {{- $networking = merge (dict "advertisedAddress" $address "advertisedPort" (int $proxy.advertisedPort)) $networking }}
 {{- end }}
 {{- /* `torii-kube` takes it away when its pod was lost: the zone alone cannot tell that from one that is cut off. */}}
-{{- $labels := dict "torii.io/pod-of" (printf "%v.%s" $.Values.controlPlane.zone $.Release.Namespace) }}
+{{- $labels := dict "torii.io/pod-of" (printf "%v.%s" $.Values.controlPlane.zone $.Release.Namespace | trunc 63 | trimAll "-.") }}
 {{- $resource := dict "type" (ternary "ZoneIngress" "ZoneEgress" (eq $kind "ingress")) "name" "$(POD_NAME)" "labels" $labels "networking" $networking }}
 {{- $selector := dict "app" (printf "%s-%s" $name $kind) "app.kubernetes.io/instance" $.Release.Name }}
 ---
