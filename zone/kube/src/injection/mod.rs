@@ -5,6 +5,7 @@
 mod asked;
 mod patch;
 mod probes;
+mod spared;
 #[cfg(test)]
 mod tests;
 

@@ -6,9 +6,10 @@ use serde_json::{Value, json};
 
 use super::asked::{Asked, asked, goes_past, impossible, obstacle};
 use super::probes::{LedProbes, lead};
+use super::spared::spared;
 use crate::instance::{NamespaceMeta, mesh_of};
 use crate::pods::{SIDECAR, Texts, switch};
-use crate::proxy::{IDENTITY, ProxyContainer, ProxyWords, READINESS_PORT, USER, mount};
+use crate::proxy::{IDENTITY, ProxyContainer, ProxyWords, USER, mount};
 
 /// The annotation that says in which Secret the proxy's token is to be.
 pub(crate) const SECRET_ANNOTATION: &str = "torii.io/proxy-secret";
@@ -207,47 +208,7 @@ impl Addition<'_> {
         // A zone takes blanks behind commas, and `torii install` takes none.
         let range = range.map(|range| range.replace(' ', ""));
         arguments.extend(range.map(|range| format!("--vip-range={range}")));
-        let said = |what: &str, is_good: fn(char) -> bool, form: &str| {
-            let key = format!("traffic.kuma.io/exclude-{what}");
-            let text = annotations.get(&key).map(String::as_str);
-            let text: String = text.unwrap_or_default().split_whitespace().collect();
-            text.chars()
-                .all(is_good)
-                .then_some(text)
-                .ok_or_else(|| format!("{key} must be {form}"))
-        };
-        let is_of_ports = |c: char| c.is_ascii_digit() || matches!(c, ',' | '-');
-        let is_of_networks = |c: char| c.is_ascii_hexdigit() || matches!(c, '.' | ':' | '/' | ',');
-        let is_of_users = |c: char| c.is_ascii_alphanumeric() || "*,-:;".contains(c);
-        let (ports, networks) = (
-            "ports, e.g. 443,8000-8100",
-            "addresses and networks, e.g. 10.0.0.0/8",
-        );
-        let mut excluded = vec![
-            ("inbound-ports", READINESS_PORT.to_string()),
-            ("inbound-ports", said("inbound-ports", is_of_ports, ports)?),
-            (
-                "outbound-ports",
-                said("outbound-ports", is_of_ports, ports)?,
-            ),
-            (
-                "inbound-ips",
-                said("inbound-ips", is_of_networks, networks)?,
-            ),
-            (
-                "outbound-ips",
-                said("outbound-ips", is_of_networks, networks)?,
-            ),
-        ];
-        const USERS: &str = "outbound-ports-for-uids";
-        let users = said(
-            USERS,
-            is_of_users,
-            "of the form tcp:443:1000, several with ;",
-        )?;
-        excluded.extend(users.split(';').map(|users| (USERS, users.to_owned())));
-        let excluded = excluded.into_iter().filter(|(_, list)| !list.is_empty());
-        arguments.extend(excluded.map(|(what, list)| format!("--exclude-{what}={list}")));
+        arguments.extend(spared(annotations)?);
         Ok(json!({
             "name": "kuma-init",
             "image": self.settings.image,

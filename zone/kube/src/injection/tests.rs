@@ -176,6 +176,7 @@ fn what_a_pod_wants_to_reach_directly_is_said_where_its_traffic_is_led() {
             "traffic.kuma.io/exclude-inbound-ports": "9100, 9200",
             "traffic.kuma.io/exclude-outbound-ips": "169.254.169.254,fd00::/8",
             "traffic.kuma.io/exclude-outbound-ports-for-uids": "tcp:443:1000;udp:*:101",
+            "traffic.kuma.io/exclude-outbound-tcp-ports-for-uids": "22,8000-8100:103,106-108",
         });
     }));
     let arguments = pod["spec"]["initContainers"][0]["args"].as_array().unwrap();
@@ -188,6 +189,8 @@ fn what_a_pod_wants_to_reach_directly_is_said_where_its_traffic_is_led() {
         "outbound-ips=169.254.169.254,fd00::/8",
         "outbound-ports-for-uids=tcp:443:1000",
         "outbound-ports-for-uids=udp:*:101",
+        "outbound-ports-for-uids=tcp:22,8000-8100:103",
+        "outbound-ports-for-uids=tcp:22,8000-8100:106-108",
     ];
     assert_eq!(excluded.collect::<Vec<_>>(), wanted);
 }
@@ -244,7 +247,16 @@ fn what_cannot_be_is_refused_with_the_reason() {
         ("kuma.io/container-patches", "a"),
         ("kuma.io/sidecar-drain-time", "soon"),
         ("traffic.kuma.io/exclude-inbound-ports", "http"),
+        // Of each the container that leads the traffic would fail, time and again.
+        ("traffic.kuma.io/exclude-inbound-ports", "443,"),
+        ("traffic.kuma.io/exclude-outbound-ports", "70000"),
+        ("traffic.kuma.io/exclude-inbound-ips", "10.0.0"),
         ("traffic.kuma.io/exclude-outbound-ips", "example.com"),
+        ("traffic.kuma.io/exclude-outbound-ports-for-uids", "tcp:443"),
+        (
+            "traffic.kuma.io/exclude-outbound-udp-ports-for-uids",
+            "53:root",
+        ),
     ] {
         assert!(annotated(key, value).contains(key), "{key}");
     }
