@@ -112,7 +112,10 @@ async fn renewed(file: &Path, old: &str) -> Result<String, String> {
     })?;
     let kept = || {
         let text = fs::read_to_string(file)?;
-        write_private(file, text.replace(old, &new).as_bytes())?;
+        // One without any was written by hand.
+        if !old.is_empty() {
+            write_private(file, text.replace(old, &new).as_bytes())?;
+        }
         let own = folder.join(ADMIN_TOKEN);
         if own.exists() {
             write_private(&own, new.as_bytes())?;
