@@ -40,8 +40,8 @@ pub(crate) struct KubeFlags {
         default_value = "torii-system"
     )]
     pub(crate) namespace: String,
-    /// Nodes of the global beside the first one, by the names of their Services: who is no member yet, or was lost with its data, gets an invitation,
-    /// in the Secret torii-invitations
+    /// Nodes of the global, by the names of their Services: who is no member yet, or was lost with its data, gets an invitation, in the Secret
+    /// torii-invitations
     #[arg(
         long,
         env = "TORII_KUBE_GLOBAL_NODES",

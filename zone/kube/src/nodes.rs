@@ -22,8 +22,15 @@ const LIFE: Duration = Duration::from_secs(24 * 3600);
 /// Intervals at which the global's members are looked at: while somebody is missing, and else.
 const SOON: Duration = Duration::from_secs(5);
 const LATER: Duration = Duration::from_secs(60);
+/// Name among the members of the first node, which began alone: nobody has invited it.
+const FIRST: &str = "global-1";
 /// A node that was away for so long may have lost its data. One that has them does not need the invitation.
 const LOST: Duration = Duration::from_secs(60);
+
+/// Returns the name that a pod's node has among the members.
+fn member(pod: &str) -> &str {
+    if pod.ends_with("-0") { FIRST } else { pod }
+}
 
 /// The nodes that there shall be, and since when some do not answer.
 struct Roll {
@@ -50,13 +57,15 @@ impl Roll {
             (member.name.clone(), since.copied().unwrap_or(now))
         });
         self.away = silent.collect();
-        self.again.retain(|node| self.away.contains_key(node));
+        self.again
+            .retain(|node| self.away.contains_key(member(node)));
     }
 
     /// Whether a node takes part, or will when it is back.
     fn belongs(&self, node: &str, members: &[GlobalMember], now: Instant) -> bool {
-        let is_voter = members.iter().any(|one| one.voter && one.name == node);
-        let since = self.away.get(node);
+        let name = member(node);
+        let is_voter = members.iter().any(|one| one.voter && one.name == name);
+        let since = self.away.get(name);
         is_voter && since.is_none_or(|since| now.duration_since(*since) < LOST)
     }
 }
@@ -96,7 +105,10 @@ async fn invite_missing(
         (api.get(&secrets, SECRET).await).map_err(|error| error.to_string())?;
     let known = secret.unwrap_or_default();
     let (mut data, mut until) = (known["data"].clone(), invitations(&known));
-    let is_member = |node: &str| members.iter().any(|one| one.voter && one.name == node);
+    let is_member = |node: &str| {
+        let name = member(node);
+        members.iter().any(|one| one.voter && one.name == name)
+    };
     let is_used = |node: &&String| is_member(node) && !roll.again.contains(*node);
     let used: Vec<String> = until.keys().filter(is_used).cloned().collect();
     for node in &used {
@@ -114,7 +126,7 @@ async fn invite_missing(
         let address = address.as_str().filter(|address| *address != "None");
         let address = address
             .ok_or_else(|| format!("there is no Service {node} with an address of its own"))?;
-        let token = plane.invite(node, address, LIFE).await;
+        let token = plane.invite(member(node), address, LIFE).await;
         let token = token.map_err(|error| error.to_string())?;
         data[node] = BASE64.encode(token).into();
         let end = now.saturating_add(LIFE).unwrap_or(Timestamp::MAX);
@@ -125,7 +137,7 @@ async fn invite_missing(
         }
     }
     if node.is_none() && used.is_empty() {
-        let is_here = |node: &String| is_member(node) && !roll.away.contains_key(node);
+        let is_here = |node: &String| is_member(node) && !roll.away.contains_key(member(node));
         return Ok(roll.nodes.iter().all(is_here));
     }
     let secret = json!({
@@ -190,16 +202,16 @@ mod tests {
     #[test]
     fn a_node_that_is_away_for_long_may_have_lost_its_data() {
         let began = Instant::now();
-        let member = |voter, reachable| GlobalMember {
-            name: "a".to_owned(),
+        let node = |voter, reachable| GlobalMember {
+            name: FIRST.to_owned(),
             voter,
             reachable,
         };
         let mut roll = Roll::new(Vec::new());
         let mut belongs = |voter, reachable, after| {
-            let (members, now) = ([member(voter, reachable)], began + after);
+            let (members, now) = ([node(voter, reachable)], began + after);
             roll.call(&members, now);
-            roll.belongs("a", &members, now)
+            roll.belongs("torii-control-plane-0", &members, now)
         };
         assert!(!belongs(false, true, Duration::ZERO), "it learns");
         assert!(belongs(true, false, SOON));

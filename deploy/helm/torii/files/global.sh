@@ -14,9 +14,8 @@ if [ ! -e "$data/node/cluster.yaml" ]; then
     elif [ -n "$(ls /invitations)" ]; then
         # A new cluster beside the old one would be the end of both.
         from=${first%-0}-1
-        echo "$POD_NAME has lost its data, and the others go on without it. On one of them: torii global members add" \
-            "global-1=$(address "$POD_NAME"); put the token into the Secret torii-invitations, under $POD_NAME." \
-            "If there are no others any more: delete that Secret, then this pod" >&2
+        echo "$POD_NAME has lost its data, and the others go on without it. They invite it again after a minute or two." \
+            "If there are no others any more: delete the Secret torii-invitations, then this pod" >&2
     else
         exec torii global run "$@"
     fi

@@ -192,11 +192,11 @@ spec:
           command: [sh, /scripts/kube.sh]
           args:
             {{- if gt $nodes 1 }}
-            {{- $others := list }}
-            {{- range $node := untilStep 1 $nodes 1 }}
-            {{- $others = append $others (printf "%s-%d" $name $node) }}
+            {{- $all := list }}
+            {{- range $node := until $nodes }}
+            {{- $all = append $all (printf "%s-%d" $name $node) }}
             {{- end }}
-            - --global-nodes={{ join "," $others }}
+            - --global-nodes={{ join "," $all }}
             {{- end }}
           {{- else }}
           command: [torii-kube, run]

@@ -99,7 +99,9 @@ def types(cluster):
 
 def lost(cluster):
     """A pod that is gone without a word is not missed for ever."""
-    pod = cluster.kubectl("get pods -l app=edge-gateway -o name").stdout.strip()
+    pods = lambda: cluster.kubectl("get pods -l app=edge-gateway -o name").stdout.split()
+    cluster.until("those that others have replaced are gone", lambda: len(pods()) == 1)
+    pod, = pods()
     cluster.kubectl(f"delete {pod} --force --grace-period=0")
     cluster.until("another pod serves", lambda: ready(cluster)[0] == "True" and answer(gateway(cluster)) == "first")
     cluster.until("and nobody misses the first one", lambda: pod.removeprefix("pod/") not in torii(cluster, "get dataplanes"))
