@@ -168,24 +168,28 @@ impl Session {
 /// Most bytes of a message that are kept.
 const MAX_WORDS: usize = 2_048;
 
-/// Returns what Envoy says, fit to be shown: without the resource, which it prints in front of some reasons, and never what it
-/// says about a secret, which may be the secret.
+/// Returns what Envoy says, fit to be shown: without the resources that it prints, which may have keys in them, and never what it says
+/// about a secret, which may be the secret.
 fn envoys_words(of: TypeUrl, message: &str) -> String {
     if of == TypeUrl::Secret {
         return "Envoy does not take this secret (what it says is left out: it may show the key)"
             .to_owned();
     }
-    let reason = without_resource(message).unwrap_or_else(|| message.to_owned());
-    let mut end = reason.len().min(MAX_WORDS);
-    while !reason.is_char_boundary(end) {
-        end -= 1;
-    }
-    reason[..end].to_owned()
+    let mut reason = without_resources(message);
+    reason.truncate(reason.floor_char_boundary(MAX_WORDS));
+    reason
 }
 
-/// The reason behind a printed resource, with what stands before it: "Error adding/updating listener(s) NAME: ".
-fn without_resource(message: &str) -> Option<String> {
-    let (place, printed) = message.split_once("goo.gle/debug")?;
-    let (_, reason) = printed.rsplit_once("\n: ")?;
-    Some(format!("{place}{reason}"))
+/// The message without what Envoy prints of resources: in front of a reason or at the end, where there is none, or it was too long.
+fn without_resources(message: &str) -> String {
+    let mut words = String::new();
+    let mut rest = message;
+    while let Some((before, printed)) = rest.split_once("goo.gle/debug") {
+        words += before;
+        rest = match printed.split_once("\n: ") {
+            Some((_, reason)) => reason,
+            None => "(what Envoy prints here is left out: it may show a key)",
+        };
+    }
+    words + rest
 }

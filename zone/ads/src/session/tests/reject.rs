@@ -198,6 +198,25 @@ fn what_envoy_says_is_shown_without_the_resource_and_never_about_a_secret() {
     assert!(!told.contains("PRIVATE"), "{told}");
 }
 
+/// Envoy says 4 KiB at most, and prints first: the reason may be missing.
+#[test]
+fn a_resource_that_envoy_prints_is_not_shown_without_a_reason_either() {
+    let place = "Error adding/updating cluster(s) blue: ";
+    let printed = "goo.gle/debugproto \nname: \"blue\"\nprivate_key {\n  inline_string: \"KEY\"\n";
+    for message in [
+        format!("{place}{printed}...(truncated)"),
+        format!("{place}{printed}}}\n: wrong, green: {printed}...(truncated)"),
+    ] {
+        let mut envoy = Script::new(Dialect::Delta);
+        envoy.desired(&state(1, &[cluster("blue", "")]));
+        envoy.subscribe(C, &[]);
+        let clusters = envoy.only("C+blue");
+        envoy.answer(&clusters, Some(&message));
+        let told = &envoy.standing().rejections[0].message;
+        assert!(told.starts_with(place) && !told.contains("KEY"), "{told}");
+    }
+}
+
 /// A listener that writes its log to a file.
 fn logging(revision: u64, file: &str) -> Arc<Desired> {
     let log = AccessLog {
