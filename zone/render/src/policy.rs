@@ -20,6 +20,6 @@ pub(crate) mod timeout;
 pub(crate) mod trace;
 
 #[cfg(test)]
-mod envoy_accepts;
+pub(crate) mod envoy_accepts;
 #[cfg(test)]
 mod tests;

@@ -25,12 +25,12 @@ pub(super) fn format(template: &str, headers: &Headers) -> String {
     out
 }
 
-/// The value of `%REQ(name)%` or `%REQ(name):length%`.
+/// The value of `%REQ(name)%` or `%REQ(name?alternative):length%`.
 fn of_request(operator: &str, headers: &Headers) -> Option<String> {
     let inside = operator.strip_prefix("%REQ(")?.strip_suffix('%')?;
     let (name, after) = inside.split_once(')')?;
-    let lines = headers.values(name);
-    let value = lines.first().copied().unwrap_or_default();
+    let mut lines = name.split('?').flat_map(|name| headers.values(name));
+    let value = lines.next().unwrap_or_default();
     match after.strip_prefix(':') {
         None => Some(value.to_owned()),
         Some(length) => {
@@ -60,6 +60,8 @@ mod tests {
             ("<%REQ(X-A)%>", "<12345>"),
             ("%REQ(x-a):2%%REQ(:path)%", "12/a?b"),
             ("[%REQ(x-none)%]", "[]"),
+            ("%REQ(x-none?x-a)%", "12345"),
+            ("%START_TIME(%s.%3f)%", "%START_TIME(%s.%3f)%"),
             ("%PROTOCOL% %RESP(x)%", "%PROTOCOL% %RESP(x)%"),
         ] {
             assert_eq!(format(template, &headers), wanted, "{template}");

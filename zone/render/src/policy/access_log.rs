@@ -3,7 +3,6 @@
 //! Says how a logger looks, not which TrafficLog governs a proxy.
 
 mod format;
-mod operators;
 
 use torii_mesh::{Home, LeadsBack, MeshSettings};
 use torii_proto::envoy::config::accesslog::v3::AccessLog;

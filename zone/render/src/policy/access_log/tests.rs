@@ -8,6 +8,7 @@ use torii_proto::descriptor;
 
 use super::*;
 use crate::policy::envoy_accepts;
+use crate::reach::format::PLAIN;
 
 const ORIGIN: LogOrigin<'static> = LogOrigin {
     mesh: "default",
@@ -154,6 +155,7 @@ fn what_envoy_would_refuse_is_a_fault_that_names_the_operator() {
         "%REQ()%",
         "%REQ(a?b?c)%",
         "%REQ(a b)%",
+        "%REQ(a:b)%",
         "%REQ(a):99999999999%",
         "%NO_SUCH_OPERATOR%",
         "%KUMA_NOTHING%",
@@ -194,9 +196,9 @@ fn wrong_settings_are_faults_with_their_field() {
 
 #[test]
 fn the_operators_are_sorted_and_without_those_that_take_arguments() {
-    assert!(operators::PLAIN.is_sorted());
+    assert!(PLAIN.is_sorted());
     for name in ["REQ", "RESP", "TRAILER", "START_TIME", "FILTER_STATE"] {
-        assert!(!operators::PLAIN.contains(&name));
+        assert!(!PLAIN.contains(&name));
     }
 }
 
@@ -206,10 +208,7 @@ fn json(log: &AccessLog) -> serde_json::Value {
 
 #[test]
 fn envoy_takes_every_operator_and_both_defaults_for_http_and_tcp() {
-    let all: Vec<String> = operators::PLAIN
-        .iter()
-        .map(|name| format!("%{name}%"))
-        .collect();
+    let all: Vec<String> = PLAIN.iter().map(|name| format!("%{name}%")).collect();
     let every = format!(
         "{} %START_TIME% %START_TIME(%Y.%3f)% %START_TIME()% %REQ(a?B):3% %REQ(?b)% %RESP(:a!#$&'*+-.^_`|~)% \
          %TRAILER(c):0% %DYNAMIC_METADATA(a:b):2% %DYNAMIC_METADATA(a)% %FILTER_STATE(a)% %FILTER_STATE(a:TYPED):1% \

@@ -1,7 +1,7 @@
 //! Names of operators, as data.
 
-/// Operators of access logs in Envoy 1.40 that need no argument, in order. A test asks Envoy for each.
-pub(super) const PLAIN: &[&str] = &[
+/// Operators of Envoy 1.40 that need no argument, in order. Tests ask Envoy for each, in headers and in access logs.
+pub(crate) const PLAIN: &[&str] = &[
     "ACCESS_LOG_TYPE",
     "BYTES_RECEIVED",
     "BYTES_RETRANSMITTED",
