@@ -11,6 +11,8 @@ use torii_proto::kuma::mesh::v1alpha1::traffic_route::load_balancer::{LbType, Ri
 
 /// Least that Envoy chooses among.
 const LEAST_CHOICES: u32 = 2;
+/// Least ring that Envoy makes where nobody says how many places it has. It refuses a cluster whose greatest one is smaller.
+const USUAL_RING: u64 = 1_024;
 /// Greatest ring that Envoy makes.
 const GREATEST_RING: u64 = 8_388_608;
 
@@ -51,8 +53,12 @@ fn ring_hash(ring: &RingHash) -> RingHashLbConfig {
     };
     // Without a greatest size Envoy makes room for every instance.
     let most = Some(ring.max_ring_size).filter(|most| *most > 0);
+    let least = match most {
+        Some(most) if ring.min_ring_size == 0 => most.min(USUAL_RING),
+        _ => ring.min_ring_size,
+    };
     RingHashLbConfig {
-        minimum_ring_size: size(ring.min_ring_size),
+        minimum_ring_size: size(least),
         hash_function: function as i32,
         maximum_ring_size: most.and_then(|most| size(most.max(ring.min_ring_size))),
     }
@@ -60,9 +66,13 @@ fn ring_hash(ring: &RingHash) -> RingHashLbConfig {
 
 #[cfg(test)]
 mod tests {
+    use prost::Message as _;
+
+    use torii_proto::descriptor;
     use torii_proto::kuma::mesh::v1alpha1::traffic_route::load_balancer::LeastRequest;
 
     use super::*;
+    use crate::policy::envoy_accepts;
 
     fn applied(lb_type: LbType) -> Cluster {
         let mut cluster = Cluster::default();
@@ -97,6 +107,19 @@ mod tests {
         assert_eq!(config.hash_function, HashFunction::MurmurHash2 as i32);
         assert_eq!(config.minimum_ring_size, Some(UInt64Value { value: 64 }));
         assert_eq!(config.maximum_ring_size, None);
+    }
+
+    /// Envoy would refuse the cluster: 1024 places are more than 500.
+    #[test]
+    fn a_greatest_ring_alone_is_taken() {
+        let ring = RingHash {
+            max_ring_size: 500,
+            ..RingHash::default()
+        };
+        let mut cluster = applied(LbType::RingHash(ring));
+        cluster.name = "ring".to_owned();
+        let json = descriptor::to_json("envoy.config.cluster.v3.Cluster", &cluster.encode_to_vec());
+        envoy_accepts::assert_accepted(&[], &[json.unwrap()]);
     }
 
     /// With more instances than places some would have none.
