@@ -71,6 +71,8 @@ pub(crate) fn rewrite(rewrite: Option<&PathRewrite>, action: &mut RedirectAction
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RedirectTarget<'a> {
     pub(crate) scheme: &'a str,
+    /// Whether nobody names the scheme: it is the one by which the client came. A balancer in front may have ended its TLS.
+    pub(crate) same_scheme: bool,
     /// None: the client's.
     pub(crate) host: Option<&'a str>,
     pub(crate) port: RedirectPort,
@@ -105,6 +107,7 @@ impl<'a> RedirectTarget<'a> {
         };
         Self {
             scheme,
+            same_scheme: spec.scheme.is_empty(),
             host: (!spec.hostname.is_empty()).then_some(&*spec.hostname),
             port,
         }
@@ -117,7 +120,11 @@ impl<'a> RedirectTarget<'a> {
             (Some(host), RedirectPort::Asked) => (format::literal(host), PORT),
             _ => return None,
         };
-        let scheme = format::literal(self.scheme);
+        let scheme = if self.same_scheme {
+            "%REQ(:SCHEME)%".to_owned()
+        } else {
+            format::literal(self.scheme)
+        };
         let value = format!("{scheme}://{host}{port}%REQ(:PATH)%");
         let action = HeaderAppendAction::OverwriteIfExistsOrAdd;
         Some(route::header("Location", &value, action))
