@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_mesh::{GatewayShape, ListenerPolicies};
+use torii_proto::envoy::config::common::mutation_rules::v3::HeaderMutation;
+use torii_proto::envoy::config::common::mutation_rules::v3::header_mutation::Action as MutationAction;
 use torii_proto::envoy::config::core::v3::RuntimeFractionalPercent;
 use torii_proto::envoy::config::route::v3::route_action::{
     ClusterNotFoundResponseCode, ClusterSpecifier, HostRewriteSpecifier, RequestMirrorPolicy,
@@ -17,6 +19,7 @@ use torii_resource::ResourceKey;
 use torii_resource::tags::Tags;
 
 use crate::gateway::entry::{Forward, HostRewrite, PathRewrite, RouteEntry};
+use crate::gateway::filter::Mirror;
 use crate::gateway::governed::{self, Effects, Governed};
 use crate::gateway::{criteria, tags};
 use crate::reach::backend::{self, Way};
@@ -184,6 +187,7 @@ impl<'a> Forwarding<'a> {
             (own, _) => own.cloned(),
         };
         let times = effects.times;
+        let leaves = shares.values().any(|(_, outside)| *outside);
         let mut action = RouteAction {
             cluster_not_found_response_code: ClusterNotFoundResponseCode::InternalServerError
                 as i32,
@@ -216,6 +220,7 @@ impl<'a> Forwarding<'a> {
                 }),
                 // Services that know their names refuse `shop.example.com-shadow`.
                 disable_shadow_host_suffix_append: true,
+                request_headers_mutations: self.mirrored_tags(mirror, leaves),
                 ..RequestMirrorPolicy::default()
             });
         }
@@ -236,6 +241,21 @@ impl<'a> Forwarding<'a> {
             let header = tags::of_some(&self.shape.tags, &outside);
             route.request_headers_to_add.insert(0, header);
         }
+    }
+
+    /// The header with the gateway's tags in a copy, which has what the request gets: a service outside is not told them, and one
+    /// inside is, also where the request itself `leaves` the mesh.
+    fn mirrored_tags(&self, mirror: &Mirror<'_>, leaves: bool) -> Vec<HeaderMutation> {
+        let change = match backend::facts(&self.shape.reach, mirror.destination).way {
+            Way::External => MutationAction::Remove(tags::HEADER.to_owned()),
+            Way::Mesh | Way::Egress if leaves => {
+                MutationAction::Append(tags::header(&self.shape.tags))
+            }
+            Way::Mesh | Way::Egress => return Vec::new(),
+        };
+        vec![HeaderMutation {
+            action: Some(change),
+        }]
     }
 
     /// Name of the cluster of a destination; its use is noted.
