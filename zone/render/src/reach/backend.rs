@@ -100,7 +100,7 @@ pub(crate) fn own_host<'a>(reach: &'a Reach, destination: &Tags, wanted: bool) -
         Way::Egress => spoken_outside(&matched).is_some_and(Protocol::is_http),
     };
     let (host, _) = matched.first().filter(|_| written)?.host_and_port()?;
-    host.parse::<IpAddr>().is_err().then_some(host)
+    host.parse::<IpAddr>().is_err().then(|| name::told(host))
 }
 
 /// The facts of a destination.

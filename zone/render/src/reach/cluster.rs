@@ -247,7 +247,7 @@ fn external(reach: &Reach, wanted: Wanted<'_>, report: &mut Report) -> Option<Bu
         && others.iter().all(|one| one.host == first.host)
         && first.host.parse::<IpAddr>().is_err()
     {
-        health_check::ask_for(first.host, &mut cluster);
+        health_check::ask_for(name::told(first.host), &mut cluster);
     }
     let mut body = cluster.encode_to_vec();
     let assignment = endpoint::inline(wanted.service(), &addresses);
@@ -348,7 +348,7 @@ fn socket(
     let certificate = load("clientCert", &tls.client_cert)?;
     let key = load("clientKey", &tls.client_key)?;
     context::upstream_external(&ExternalTls {
-        host,
+        host: name::told(host),
         server_name: tls.server_name.as_deref(),
         allow_renegotiation: tls.allow_renegotiation.unwrap_or_default(),
         ca: ca.as_ref().map(pem),

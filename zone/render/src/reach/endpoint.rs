@@ -18,6 +18,7 @@ use torii_resource::TextMap;
 use torii_resource::tags::{SERVICE, ZONE};
 
 use crate::part::Part;
+use crate::reach::name;
 use crate::wire;
 
 /// `ClusterLoadAssignment.endpoints`
@@ -121,10 +122,13 @@ fn group(priority: u32, zone: Option<&str>, addresses: &[&Address<'_>]) -> Vec<u
 }
 
 fn lb_endpoint(address: &Address<'_>) -> Vec<u8> {
+    // Where it is to be the Host of requests, Envoy takes the address itself, unless there is another one.
+    let hostname = Some(name::told(address.host)).filter(|told| *told != address.host);
     let mut body = LbEndpoint {
         load_balancing_weight: wire::number(address.weight),
         host_identifier: Some(HostIdentifier::Endpoint(EnvoyEndpoint {
             address: Some(wire::address(address.host, address.port)),
+            hostname: hostname.unwrap_or_default().to_owned(),
             ..EnvoyEndpoint::default()
         })),
         ..LbEndpoint::default()

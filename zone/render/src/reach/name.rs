@@ -97,6 +97,11 @@ pub(crate) fn host(hostname: &str) -> Option<String> {
     (name.len() <= 253 && rest.split('.').all(label)).then_some(name)
 }
 
+/// A host as servers are told it, in TLS and in requests: without the dot at its end, which keeps DNS from trying other names.
+pub(crate) fn told(host: &str) -> &str {
+    host.strip_suffix('.').unwrap_or(host)
+}
+
 /// Whether every name of the pattern `inner` is one of the pattern `outer` (gateway-xds §1.7).
 pub(crate) fn covers(outer: &str, inner: &str) -> bool {
     outer == "*"
