@@ -141,7 +141,8 @@ pub(crate) fn cluster(backend: &TracingBackend) -> Result<Cluster, String> {
         ..Cluster::default()
     };
     if !ip {
-        cluster.set_dns_lookup_family(DnsLookupFamily::V4Only);
+        // In a cluster of IPv6 its name has no other address.
+        cluster.set_dns_lookup_family(DnsLookupFamily::V4Preferred);
     }
     Ok(cluster)
 }

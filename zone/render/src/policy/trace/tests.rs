@@ -103,7 +103,7 @@ fn a_plain_cluster_resolves_the_collectors_name() {
             "name": "tracing:main.one",
             "altStatName": "tracing_main_one",
             "type": "STRICT_DNS",
-            "dnsLookupFamily": "V4_ONLY",
+            "dnsLookupFamily": "V4_PREFERRED",
             "connectTimeout": "10s",
             "loadAssignment": {
                 "clusterName": "tracing:main.one",
