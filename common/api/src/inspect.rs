@@ -24,7 +24,9 @@ use http::{Method, StatusCode};
 use serde::Serialize;
 use serde_json::Value;
 use torii_auth::Action;
-use torii_resource::kinds::{Dataplane, Mesh, MeshGateway, ZoneEgress, ZoneIngress};
+use torii_resource::kinds::{
+    Dataplane, Mesh, MeshGateway, MeshGatewayRoute, ZoneEgress, ZoneIngress,
+};
 use torii_resource::{Kind as _, Mode, Resource, ResourceKey, Scope, registry};
 use torii_runtime::offload;
 use torii_store::View;
@@ -105,6 +107,7 @@ pub fn routes() -> Routes {
             READ,
             get(of_proxy),
         )
+        .at("/meshes/{mesh}/dataplanes/{name}/rules", READ, get(rules))
         .at(
             "/meshes/{mesh}/dataplanes/{name}/stats",
             CONFIG,
@@ -115,18 +118,45 @@ pub fn routes() -> Routes {
             CONFIG,
             get(inside),
         )
+        .at(
+            "/zoneingresses/{name}/stats",
+            CONFIG,
+            get(inside_of_zone::<ZoneIngress>),
+        )
+        .at(
+            "/zoneingresses/{name}/clusters",
+            CONFIG,
+            get(inside_of_zone::<ZoneIngress>),
+        )
+        .at(
+            "/zoneegresses/{name}/stats",
+            CONFIG,
+            get(inside_of_zone::<ZoneEgress>),
+        )
+        .at(
+            "/zoneegresses/{name}/clusters",
+            CONFIG,
+            get(inside_of_zone::<ZoneEgress>),
+        )
 }
 
 const CONFIG: [(Method, Action); 1] = [(Method::GET, Action::ReadProxyConfig)];
 
-/// Envoy's admin interface is a socket on the proxy's machine, which obeys nobody else.
 async fn inside(names: PathNames, call: Call) -> Result<Response, Problem> {
+    reach_inside(&call, named(&names, "name"), named(&names, "mesh"))
+}
+
+async fn inside_of_zone<K: torii_resource::Kind>(
+    Path(name): Path<String>,
+    call: Call,
+) -> Result<Response, Problem> {
+    reach_inside(&call, &name, K::DESCRIPTOR.name)
+}
+
+/// Envoy's admin interface is a socket on the proxy's machine, which obeys nobody else.
+fn reach_inside(call: &Call, name: &str, place: &str) -> Result<Response, Problem> {
     call.require(Action::ReadProxyConfig)?;
-    let folder = format!(
-        "sockets-{}-{}",
-        named(&names, "name"),
-        named(&names, "mesh")
-    );
+    let folder = format!("sockets-{name}-{place}");
     Err(Problem::not_allowed(format!(
         "no control plane reaches into Envoys: on the proxy's machine ask `curl --unix-socket DIR/{folder}/admin.sock \
          http://envoy/stats` or /clusters, where DIR is the --work-dir of `torii dp run`; `torii status` names dead backends"
@@ -336,19 +366,38 @@ async fn of_policy(names: PathNames, call: Call) -> Result<Response, Problem> {
     if view.get(&key).is_none() {
         return Err(Problem::not_found(title::RETRIEVE));
     }
-    let found = move || Policies::of(&view, &key.mesh).governed_by(&key);
+    let found = move || {
+        let policies = Policies::of(&view, &key.mesh);
+        match key.kind.as_str() == MeshGatewayRoute::DESCRIPTOR.name {
+            true => policies.serving(&key.name),
+            false => policies.governed_by(&key),
+        }
+    };
     Ok(json::response(StatusCode::OK, &aside(found).await?))
 }
 
 /// The policies that govern a proxy.
 async fn of_proxy(names: PathNames, call: Call) -> Result<Response, Problem> {
     let view = present(&call).await?;
-    let key = ResourceKey::of::<Dataplane>(named(&names, "mesh"), named(&names, "name"));
-    require_mesh(&view, &key.mesh)?;
-    let dataplane = view.get(&key).cloned();
-    let dataplane = dataplane.ok_or_else(|| Problem::not_found("Could not get MatchedPolicies"))?;
-    let found = move || Policies::of(&view, &key.mesh).of_proxy(&dataplane);
+    let dataplane = governed(&view, &names)?;
+    let found = move || Policies::of(&view, &dataplane.key.mesh).of_proxy(&dataplane);
     Ok(json::response(StatusCode::OK, &aside(found).await?))
+}
+
+/// The rules that Kuma's newer policies make for a proxy: none, for they have no effect here. `kumactl` 2.4 asks for them
+/// together with the policies.
+async fn rules(names: PathNames, call: Call) -> Result<Response, Problem> {
+    governed(&present(&call).await?, &names)?;
+    let none: [Value; 0] = [];
+    let document = serde_json::json!({"total": 0, "items": none});
+    Ok(json::response(StatusCode::OK, &document))
+}
+
+fn governed(view: &View, names: &PathNames) -> Result<Arc<Resource>, Problem> {
+    let key = ResourceKey::of::<Dataplane>(named(names, "mesh"), named(names, "name"));
+    require_mesh(view, &key.mesh)?;
+    let dataplane = view.get(&key).cloned();
+    dataplane.ok_or_else(|| Problem::not_found("Could not get MatchedPolicies"))
 }
 
 /// Looks through a whole mesh, apart from the threads that answer others.

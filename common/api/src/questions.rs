@@ -9,6 +9,8 @@ use http::Method;
 use torii_auth::Action;
 use torii_proto::torii::status::v1::question::About;
 use torii_proto::torii::status::v1::{ConfigForm, ConfigQuestion};
+use torii_resource::Kind;
+use torii_resource::kinds::{ZoneEgress, ZoneIngress};
 
 use crate::call::Call;
 use crate::problem::Problem;
@@ -49,6 +51,16 @@ pub fn routes<I: Informant>() -> Routes {
             "/meshes/{mesh}/dataplanes/{name}/xds",
             read(),
             get(dump::<I>),
+        )
+        .at(
+            "/zoneingresses/{name}/xds",
+            read(),
+            get(dump_of_zone::<I, ZoneIngress>),
+        )
+        .at(
+            "/zoneegresses/{name}/xds",
+            read(),
+            get(dump_of_zone::<I, ZoneEgress>),
         )
 }
 
@@ -99,6 +111,16 @@ async fn dump<I: Informant>(
         _ => ConfigForm::Dump,
     };
     inform(informant, config(proxy, form), &call).await
+}
+
+/// The same of a proxy that belongs to no mesh: it has its kind there.
+async fn dump_of_zone<I: Informant, K: Kind>(
+    informant: Extension<I>,
+    Path(name): Path<String>,
+    call: Call,
+) -> Result<Response, Problem> {
+    let proxy = (K::DESCRIPTOR.name.to_owned(), name);
+    dump(informant, Path(proxy), call).await
 }
 
 fn config(Path((mesh, name)): Path<(String, String)>, form: ConfigForm) -> About {

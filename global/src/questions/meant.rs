@@ -10,7 +10,7 @@ use torii_api::questions::Informant;
 use torii_api::status::ReportedZone;
 use torii_proto::torii::status::v1::question::About;
 use torii_proto::torii::status::v1::{Answer, Question};
-use torii_resource::kinds::Dataplane;
+use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
 use torii_resource::meta::label;
 use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_store::View;
@@ -68,21 +68,29 @@ fn read<T: for<'a> Deserialize<'a>>(question: &[u8]) -> Result<T, Problem> {
     })
 }
 
-/// The Dataplane that is meant, by the name that it has here, or in the zone that is named.
+/// The proxy that is meant, by the name that it has here, or in the zone that is named.
 fn meant<'a>(
     view: &'a View,
     (mesh, name): (&str, &str),
     zone: Option<&str>,
 ) -> Option<&'a Resource> {
+    let key = key(mesh, name);
     let Some(zone) = zone else {
-        return view
-            .get(&ResourceKey::of::<Dataplane>(mesh, name))
-            .map(|found| &**found);
+        return view.get(&key).map(|found| &**found);
     };
-    let all = view.list_in(Dataplane::DESCRIPTOR.name, mesh);
+    let all = view.list_in(key.kind.as_str(), &key.mesh);
     let mut own = all.filter(|one| one.label(label::ZONE) == Some(zone));
     own.find(|one| one.display_name() == name || one.key.name == name)
         .map(|found| &**found)
+}
+
+/// The resource of a proxy. What belongs to no mesh is asked for by its kind in the place of one.
+fn key(mesh: &str, name: &str) -> ResourceKey {
+    if [ZoneIngress::DESCRIPTOR.name, ZoneEgress::DESCRIPTOR.name].contains(&mesh) {
+        ResourceKey::new(mesh, "", name)
+    } else {
+        ResourceKey::of::<Dataplane>(mesh, name)
+    }
 }
 
 /// Name of a Dataplane in its zone. In Kubernetes Kuma's names end with the namespace (kds §8).
@@ -145,9 +153,10 @@ impl ZoneDesk {
         let view = self.store.view();
         let Some(dataplane) = meant(&view, (mesh, name), zone) else {
             let place = zone.map_or_else(String::new, |zone| format!(" in zone {zone}"));
-            let detail = format!(
-                "there is no Dataplane {mesh}/{name}{place}; `torii get dataplanes` lists what there is"
-            );
+            let key = key(mesh, name);
+            let plural = key.kind.as_str().to_lowercase();
+            let detail =
+                format!("there is no {key}{place}; `torii get {plural}` lists what there is");
             return Err(Problem::new(StatusCode::NOT_FOUND, TITLE, detail));
         };
         let zone = self.zone(dataplane.label(label::ZONE).unwrap_or_default())?;
@@ -235,6 +244,16 @@ mod tests {
             assert_eq!(found.and_then(|one| one.label(label::ZONE)), home);
             assert!(found.is_none_or(|one| one.display_name() == "web-0"));
         }
+        assert!(meant(&view, ("ZoneIngress", "in-1"), None).is_none());
+        let ingress = Resource::new::<ZoneIngress>("", "in-1", &Default::default());
+        let proposal = Proposal {
+            changes: vec![create(ingress)],
+            ..Proposal::default()
+        };
+        store.propose(proposal).await.unwrap();
+        let found = store.view();
+        let found = meant(&found, ("ZoneIngress", "in-1"), None);
+        assert_eq!(found.unwrap().key.to_string(), "ZoneIngress in-1");
         let mut pod = Resource::clone(meant(&view, ("default", "web-0"), None).unwrap());
         pod.labels.insert(label::NAMESPACE, "shop");
         assert_eq!(name_in_zone(&pod, "kuma"), "web-0.shop");

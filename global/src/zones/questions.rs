@@ -13,7 +13,7 @@ use torii_proto::kuma::mesh::v1alpha1::{XdsConfigRequest, XdsConfigResponse};
 use torii_proto::torii::status::v1::question::About;
 use torii_proto::torii::status::v1::{Answer, ConfigForm, Question};
 use torii_resource::Kind as _;
-use torii_resource::kinds::Dataplane;
+use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
 
 use super::accept::Accepted;
 use super::roster::StreamSeat;
@@ -75,11 +75,16 @@ impl Dialect for KumaDumps {
             let reason = "a zone of Kuma only tells what an Envoy has: `kumactl inspect dataplane NAME --type config-dump`";
             return Err(refusal(question.number, &Problem::not_allowed(reason)));
         };
+        let of_zone = [ZoneIngress::DESCRIPTOR.name, ZoneEgress::DESCRIPTOR.name];
+        let (kind, mesh) = match of_zone.into_iter().find(|kind| *kind == config.mesh) {
+            Some(kind) => (kind, String::new()),
+            None => (Dataplane::DESCRIPTOR.name, config.mesh),
+        };
         Ok(XdsConfigRequest {
             request_id: question.number.to_string(),
-            resource_type: Dataplane::DESCRIPTOR.name.to_owned(),
+            resource_type: kind.to_owned(),
             resource_name: config.name,
-            resource_mesh: config.mesh,
+            resource_mesh: mesh,
             include_eds,
         })
     }

@@ -222,6 +222,48 @@ pub(crate) const ROUTES: &[(Planes, Method, &str, Action)] = &[
         "/meshes/{mesh}/dataplanes/{name}/clusters",
         Action::ReadProxyConfig,
     ),
+    (
+        Planes::Both,
+        Method::GET,
+        "/zoneingresses/{name}/xds",
+        Action::ReadProxyConfig,
+    ),
+    (
+        Planes::Both,
+        Method::GET,
+        "/zoneingresses/{name}/stats",
+        Action::ReadProxyConfig,
+    ),
+    (
+        Planes::Both,
+        Method::GET,
+        "/zoneingresses/{name}/clusters",
+        Action::ReadProxyConfig,
+    ),
+    (
+        Planes::Both,
+        Method::GET,
+        "/zoneegresses/{name}/xds",
+        Action::ReadProxyConfig,
+    ),
+    (
+        Planes::Both,
+        Method::GET,
+        "/zoneegresses/{name}/stats",
+        Action::ReadProxyConfig,
+    ),
+    (
+        Planes::Both,
+        Method::GET,
+        "/zoneegresses/{name}/clusters",
+        Action::ReadProxyConfig,
+    ),
+    (
+        Planes::Both,
+        Method::GET,
+        "/meshes/{mesh}/dataplanes/{name}/rules",
+        Action::ReadStatus,
+    ),
     (Planes::Both, Method::GET, "/who-am-i", Action::ReadIndex),
     (Planes::Both, Method::GET, "/_resources", Action::ReadIndex),
     (

@@ -96,6 +96,24 @@ impl<'a> Policies<'a> {
         json!({"total": items.len(), "items": items})
     }
 
+    /// The gateways that serve a MeshGatewayRoute.
+    pub(super) fn serving(&self, route: &str) -> Value {
+        let dataplanes = self.view.list_in(Dataplane::DESCRIPTOR.name, self.mesh);
+        let serving = dataplanes.filter(|dataplane| {
+            let networking = networking(dataplane).unwrap_or_default();
+            let gateway = self.gateways.used_by(&networking);
+            let listeners = gateway.map(|(_, spec)| tagged(spec, &networking));
+            listeners.into_iter().flatten().any(|(listener, tags)| {
+                self.attached(listener, &tags)
+                    .any(|attached| attached.route == route)
+            })
+        });
+        let items: Vec<Value> = serving
+            .map(|dataplane| json!({"dataplane": {"mesh": self.mesh, "name": dataplane.key.name}}))
+            .collect();
+        json!({"total": items.len(), "items": items})
+    }
+
     /// Metadata of policies by kind, of which there is one each.
     fn shown(&self, policies: &[ResourceKey]) -> Value {
         let shown = policies.iter().filter_map(|key| {
@@ -130,12 +148,8 @@ impl<'a> Policies<'a> {
         networking: &Networking,
         of: Option<&ResourceKey>,
     ) -> Vec<Value> {
-        let mut tags: Tags = tags_of(networking).into_iter().flatten().collect();
-        tags.extend(gateway.tags.clone());
-        let listeners = gateway.conf.iter().flat_map(|conf| &conf.listeners);
-        let listeners = listeners.filter_map(|listener| {
-            let mut tags = tags.clone();
-            tags.extend(listener.tags.clone());
+        let listeners = tagged(gateway, networking).into_iter();
+        let listeners = listeners.filter_map(|(listener, tags)| {
             let hosts = self.hosts(listener, &tags, of);
             (of.is_none() || !hosts.is_empty()).then(|| {
                 json!({"port": listener.port, "protocol": listener.protocol().as_str_name(), "hosts": hosts})
@@ -147,27 +161,9 @@ impl<'a> Policies<'a> {
     fn hosts(&self, listener: &Listener, tags: &Tags, of: Option<&ResourceKey>) -> Vec<Value> {
         let mut known: BTreeMap<Tags, Vec<ResourceKey>> = BTreeMap::new();
         let mut hosts: BTreeMap<String, Vec<Value>> = BTreeMap::new();
-        for (name, route) in &self.routes {
-            let mut selectors = route.selectors.iter();
-            if !selectors.any(|selector| match_rank(&selector.r#match, tags).is_some()) {
-                continue;
-            }
-            let (hostnames, backends) = match (
-                route.conf.as_ref().and_then(|conf| conf.route.as_ref()),
-                listener.protocol(),
-            ) {
-                (Some(Route::Http(http)), Protocol::Http | Protocol::Https) => {
-                    let backends = http.rules.iter().flat_map(|rule| &rule.backends);
-                    (http.hostnames.as_slice(), backends.collect::<Vec<_>>())
-                }
-                (Some(Route::Tcp(tcp)), Protocol::Tcp | Protocol::Tls) => {
-                    let backends = tcp.rules.iter().flat_map(|rule| &rule.backends);
-                    (&[][..], backends.collect())
-                }
-                _ => continue,
-            };
-            let backends: BTreeSet<&Tags> = backends.iter().map(|one| &one.destination).collect();
-            let destinations: Vec<Value> = backends
+        for attached in self.attached(listener, tags) {
+            let destinations: Vec<Value> = attached
+                .backends
                 .into_iter()
                 .filter_map(|backend| {
                     let governs = known
@@ -182,8 +178,8 @@ impl<'a> Policies<'a> {
             if destinations.is_empty() {
                 continue;
             }
-            for host in common_hosts(&listener.hostname, hostnames) {
-                let route = json!({"route": name, "destinations": destinations});
+            for host in attached.hosts {
+                let route = json!({"route": attached.route, "destinations": destinations});
                 hosts.entry(host).or_default().push(route);
             }
         }
@@ -191,6 +187,36 @@ impl<'a> Policies<'a> {
         hosts
             .map(|(host, routes)| json!({"hostName": host, "routes": routes}))
             .collect()
+    }
+
+    /// The routes that a listener with these tags has.
+    fn attached<'b>(
+        &'b self,
+        listener: &'b Listener,
+        tags: &'b Tags,
+    ) -> impl Iterator<Item = AttachedRoute<'b>> {
+        self.routes.iter().filter_map(|(name, route)| {
+            let mut selectors = route.selectors.iter();
+            selectors.find(|selector| match_rank(&selector.r#match, tags).is_some())?;
+            let (hostnames, backends) =
+                match (route.conf.as_ref()?.route.as_ref()?, listener.protocol()) {
+                    (Route::Http(http), Protocol::Http | Protocol::Https) => {
+                        let backends = http.rules.iter().flat_map(|rule| &rule.backends);
+                        (http.hostnames.as_slice(), backends.collect::<Vec<_>>())
+                    }
+                    (Route::Tcp(tcp), Protocol::Tcp | Protocol::Tls) => {
+                        let backends = tcp.rules.iter().flat_map(|rule| &rule.backends);
+                        (&[][..], backends.collect())
+                    }
+                    _ => return None,
+                };
+            let hosts = common_hosts(&listener.hostname, hostnames);
+            (!hosts.is_empty()).then(|| AttachedRoute {
+                route: name,
+                hosts,
+                backends: backends.into_iter().map(|one| &one.destination).collect(),
+            })
+        })
     }
 
     fn of_backend(&self, listener: &Tags, backend: &Tags) -> Vec<ResourceKey> {
@@ -212,6 +238,27 @@ impl<'a> Policies<'a> {
         });
         places.collect()
     }
+}
+
+/// A route as a listener has it.
+struct AttachedRoute<'a> {
+    route: &'a str,
+    hosts: BTreeSet<String>,
+    /// Tags of its backends.
+    backends: BTreeSet<&'a Tags>,
+}
+
+/// The listeners of a gateway at one of its proxies, each with the tags by which routes and policies select it.
+fn tagged<'a>(gateway: &'a MeshGateway, networking: &Networking) -> Vec<(&'a Listener, Tags)> {
+    let mut tags: Tags = tags_of(networking).into_iter().flatten().collect();
+    tags.extend(gateway.tags.clone());
+    let listeners = gateway.conf.iter().flat_map(|conf| &conf.listeners);
+    let listeners = listeners.map(|listener| {
+        let mut tags = tags.clone();
+        tags.extend(listener.tags.clone());
+        (listener, tags)
+    });
+    listeners.collect()
 }
 
 /// The hosts that a listener and a route have in common.

@@ -54,7 +54,7 @@ impl<'a> Proxies<'a> {
     /// The overview of any proxy, whose resource and insight have this field.
     pub(super) fn overview_as(&self, field: &str, proxy: &Resource, here: &str) -> Value {
         let insight = self.find(proxy, here);
-        let insight = insight.map(|(zone, proxy)| insight_of(zone, proxy));
+        let insight = insight.map(|(zone, proxy)| insight_of(zone, proxy, here));
         document::overview(proxy, field, insight)
     }
 
@@ -66,7 +66,7 @@ impl<'a> Proxies<'a> {
         here: &str,
     ) -> Health {
         let found = self.find(dataplane, here);
-        if !found.is_some_and(|(zone, proxy)| is_online(zone, proxy)) {
+        if !found.is_some_and(|(zone, proxy)| is_online(zone, proxy, here)) {
             return Health::Offline;
         }
         let inbounds = &networking.inbound;
@@ -93,22 +93,29 @@ impl<'a> Proxies<'a> {
 /// Kuma's word for a version that nobody has told.
 pub(super) const UNKNOWN: &str = "unknown";
 
-fn is_online(zone: &ReportedZone, proxy: &ReportedProxy) -> bool {
-    zone.connected == Some(true)
+/// Whether a proxy is connected, as far as the zone `here`, or the global, can tell.
+fn is_online(zone: &ReportedZone, proxy: &ReportedProxy, here: &str) -> bool {
+    // A zone hears its own proxies, also while it does not reach its global.
+    (zone.connected == Some(true) || zone.name == here)
         && !matches!(proxy.state, ProxyState::Missing | ProxyState::Unknown)
 }
 
-fn insight_of(zone: &ReportedZone, proxy: &ReportedProxy) -> Value {
+fn insight_of(zone: &ReportedZone, proxy: &ReportedProxy, here: &str) -> Value {
+    let ended = proxy.away_since_unix_ms.max(zone.ended_at_unix_ms);
+    // Of one that has gone the zone knows since when, and not any more since when it had been there.
+    let began = [
+        proxy.connected_since_unix_ms,
+        ended,
+        zone.connected_at_unix_ms,
+    ];
+    let began = began.into_iter().find(|at| *at > 0).unwrap_or_default();
     let mut subscription = Map::new();
     let mut put = |field: &str, value: Value| subscription.insert(field.to_owned(), value);
     put("id", format!("{}/{}", zone.name, proxy.id).into());
     put("controlPlaneInstanceId", zone.name.as_str().into());
-    put("connectTime", time(proxy.connected_since_unix_ms));
-    if !is_online(zone, proxy) {
-        put(
-            "disconnectTime",
-            time(proxy.away_since_unix_ms.max(zone.ended_at_unix_ms)),
-        );
+    put("connectTime", time(began));
+    if !is_online(zone, proxy, here) {
+        put("disconnectTime", time(ended.max(began)));
     }
     let rejected = proxy.rejections.len();
     let mut total = Map::new();

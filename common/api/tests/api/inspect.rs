@@ -170,6 +170,8 @@ async fn nobody_is_online_of_whom_nothing_is_heard() {
         (Some(true), ProxyState::Rejected, true),
         (Some(true), ProxyState::Missing, false),
         (Some(false), ProxyState::Unknown, false),
+        // The zone itself says it, while its global is away.
+        (Some(false), ProxyState::Acknowledged, true),
         (None, ProxyState::Unknown, false),
     ] {
         let zone = ReportedZone {
@@ -199,6 +201,32 @@ async fn nobody_is_online_of_whom_nothing_is_heard() {
         let zones = rig.get("/zones/_overview").await.json();
         let insight = &zones["items"][0]["zoneInsight"];
         assert_eq!(is_online(insight), connected == Some(true), "{zones:#}");
+    }
+}
+
+#[tokio::test]
+async fn a_proxy_that_has_gone_was_connected_until_then_and_not_in_1970() {
+    let gone = ReportedProxy {
+        connected_since_unix_ms: 0,
+        away_since_unix_ms: 1_800_000_000_000,
+        ..gateway("east", ProxyState::Missing)
+    };
+    let zone = ReportedZone {
+        name: "east".to_owned(),
+        connected: Some(true),
+        proxies: vec![gone],
+        ..ReportedZone::default()
+    };
+    let own = routes().with(Observer(Arc::new(Lost(zone))));
+    let rig = Rig::global().await.with_routes(own);
+    let proxy = "{type: Dataplane, mesh: default, name: gw-east, labels: {kuma.io/zone: east}, networking: {address: 10.0.0.4}}";
+    store(&rig, proxy).await;
+    let shown = rig
+        .get("/meshes/default/dataplanes/gw-east/_overview")
+        .await;
+    let shown = &shown.json()["dataplaneInsight"]["subscriptions"][0];
+    for field in ["connectTime", "disconnectTime"] {
+        assert_eq!(shown[field], "2027-01-15T08:00:00Z", "{shown:#}");
     }
 }
 
@@ -366,4 +394,42 @@ async fn policies_of_an_application_are_shown_where_kuma_shows_them() {
         asked.unwrap()["attachments"],
         json!([{"type": "inbound", "name": "10.0.0.3:80:80", "service": "backend"}])
     );
+}
+
+/// `kumactl` 2.4 asks for them with the policies, and fails without an answer.
+#[tokio::test]
+async fn a_proxy_has_no_rules_of_newer_policies() {
+    let rig = inspected().await;
+    let rules = rig.get("/meshes/default/dataplanes/gateway/rules").await;
+    assert_eq!(rules.status, 200, "{}", rules.text());
+    assert_eq!(rules.json(), json!({"total": 0, "items": []}));
+    let nobody = rig.get("/meshes/default/dataplanes/nobody/rules").await;
+    assert_eq!(nobody.json()["status"], 404);
+}
+
+#[tokio::test]
+async fn a_route_is_shown_at_the_gateways_that_serve_it() {
+    let rig = inspected().await;
+    let served = "{type: MeshGatewayRoute, mesh: default, name: moved, selectors: [{match: {kuma.io/service: edge-gateway}}], conf: \
+                  {http: {rules: [{matches: [{path: {match: PREFIX, value: /old}}], filters: [{redirect: {hostname: new.test, statusCode: 301}}]}]}}}";
+    store(&rig, served).await;
+    store(
+        &rig,
+        &served
+            .replace("moved", "other")
+            .replace("edge-gateway", "nobody"),
+    )
+    .await;
+    store(&rig, &served.replace("moved", "tcp").replace("http: {rules: [{matches: [{path: {match: PREFIX, value: /old}}], filters: [{redirect: {hostname: new.test, statusCode: 301}}]}]}", "tcp: {rules: [{backends: [{destination: {kuma.io/service: backend}}]}]}")).await;
+    let gateway = json!([{"dataplane": {"mesh": "default", "name": "gateway"}}]);
+    for (route, proxies) in [
+        ("all", gateway.clone()),
+        ("moved", gateway),
+        ("other", json!([])),
+        ("tcp", json!([])),
+    ] {
+        let path = format!("/meshes/default/meshgatewayroutes/{route}/dataplanes");
+        let shown = rig.get(&path).await.json();
+        assert_eq!(shown["items"], proxies, "{route}");
+    }
 }
