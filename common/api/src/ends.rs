@@ -320,11 +320,15 @@ impl CertificateFacts {
                 let backend = spec.as_ref().and_then(mesh_ca::enabled);
                 let authority =
                     backend.and_then(|backend| mesh_ca::authority(&key.name, 0, backend).ok());
-                match authority.map(|authority| authority.certificate) {
-                    Some(Source::Secret(secret)) => needs.push(secret),
-                    Some(Source::Inline(pem)) => validity = Validity::of_pem(&pem),
-                    None => {}
-                }
+                // Another one in it was its authority once, or is not yet.
+                validity = match authority.map(|authority| authority.certificate) {
+                    Some(Source::Inline(pem)) => Validity::of_pem(&pem),
+                    Some(Source::Secret(secret)) => {
+                        needs.push(secret);
+                        None
+                    }
+                    None => None,
+                };
             }
             _ => {}
         }
@@ -340,6 +344,7 @@ mod tests {
     use torii_proto::kuma::mesh::v1alpha1 as kuma;
     use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::{Conf, Listener, tls};
     use torii_proto::kuma::system::v1alpha1::Secret as SecretSpec;
+    use torii_resource::format::universal;
 
     use super::*;
 
@@ -407,6 +412,29 @@ mod tests {
         // The gateway goes: nobody needs it any more.
         assert!(certificates.take(&gateway("site").key, None));
         assert_eq!(certificates.endings(), []);
+    }
+
+    #[test]
+    fn an_authority_that_a_mesh_does_not_use_any_more_may_end() {
+        let issued = secret("old", 1);
+        let pem = issued.decode::<Secret>().unwrap().data.unwrap();
+        let pem = serde_json::Value::from(String::from_utf8(pem).unwrap());
+        let mesh = |enabled: &str| {
+            let text = format!(
+                "{{type: Mesh, name: default, mtls: {{enabledBackend: {enabled:?}, backends: [{{name: old, type: provided, conf: {{cert: \
+                 {{inlineString: {pem}}}, key: {{inlineString: {pem}}}}}}}, {{name: new, type: builtin}}]}}}}"
+            );
+            let parsed = universal::parse(&text, "test").unwrap().remove(0).resource;
+            let spec = parsed.spec;
+            let mesh = Resource::new::<Mesh>("", "default", &kuma::Mesh::default());
+            let mut certificates = Certificates::default();
+            certificates.take(&mesh.key.clone(), Some(&Resource { spec, ..mesh }));
+            certificates.endings().len()
+        };
+        assert_eq!(mesh("old"), 1);
+        for unused in ["new", ""] {
+            assert_eq!(mesh(unused), 0, "{unused:?}");
+        }
     }
 
     #[test]
