@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::Args;
 use serde::Deserialize;
 
+use torii_auth::tls::{TlsError, check_name};
 use torii_runtime::settings::{self, SettingsError};
 
 use crate::unauthenticated::{Unauthenticated, UnauthenticatedZoneError};
@@ -164,6 +165,9 @@ pub enum GlobalConfigError {
     /// A zone without a place.
     #[error("--kds-unauthenticated-zone: {0}")]
     Unauthenticated(#[from] UnauthenticatedZoneError),
+    /// A name that is none.
+    #[error("--san: {0}")]
+    San(#[from] TlsError),
     /// A time that is none.
     #[error("--history-age: {0}")]
     Age(String),
@@ -184,6 +188,10 @@ impl GlobalFlags {
                 None => settings::default_data_dir("global").ok_or(GlobalConfigError::NoHome)?,
             },
         };
+        let mut san = settings::list(self.san, file.san);
+        // Of a variable that is set to nothing.
+        san.retain(|name| !name.is_empty());
+        san.iter().try_for_each(|name| check_name(name))?;
         let age = self.history_age.or(file.history_age);
         let age = age.map(|age| torii_auth::duration::parse(&age)).transpose();
         let size = self.history_size.or(file.history_size);
@@ -200,7 +208,7 @@ impl GlobalFlags {
             data_dir,
             address: self.address.or(file.address),
             listen_address: self.listen_address.or(file.listen_address),
-            san: settings::list(self.san, file.san),
+            san,
             kds_port: self.kds_port.or(file.kds_port).unwrap_or(KDS_PORT),
             api_port: self.api_port.or(file.api_port).unwrap_or(API_PORT),
             diagnostics_port: self
@@ -259,6 +267,29 @@ mod tests {
             ..GlobalFlags::default()
         };
         assert!(flags.resolve().unwrap().history.age.is_some());
+    }
+
+    /// With such a name no certificate could be renewed: a month later the node would be cut off from the others.
+    #[test]
+    fn a_name_that_no_certificate_can_have_is_refused_at_the_start() {
+        let resolved = |san: &str| {
+            let flags = GlobalFlags {
+                san: san.split(',').map(str::to_owned).collect(),
+                data_dir: Some("data".into()),
+                ..GlobalFlags::default()
+            };
+            flags.resolve().map_err(|error| error.to_string())
+        };
+        for wrong in ["https://torii.example.com", "a.test,torii.example.com:5682"] {
+            let error = resolved(wrong).unwrap_err();
+            assert!(
+                error.contains("--san") && error.contains("torii"),
+                "{error}"
+            );
+        }
+        // A variable that is set to nothing says nothing.
+        assert_eq!(resolved("").unwrap().san, Vec::<String>::new());
+        assert_eq!(resolved("a.test,10.0.0.1,").unwrap().san.len(), 2);
     }
 
     #[test]

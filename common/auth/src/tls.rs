@@ -9,7 +9,7 @@ mod meaning;
 mod shown;
 mod trusted;
 
-pub use self::ca::{Ca, CertificateRequest, Issued, TlsError};
+pub use self::ca::{Ca, CertificateRequest, Issued, TlsError, check_name};
 pub use self::certificate::{CertificateInfo, fingerprint};
 pub use self::config::{
     ALPN_ANY, ALPN_H2, ClientAuth, TlsIdentity, certificates_from_pem, client_config,

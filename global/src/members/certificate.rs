@@ -212,7 +212,7 @@ impl Members {
 mod tests {
     use torii_api::TokenKeys;
     use torii_api::change::create_secret;
-    use torii_auth::tls::{Ca, certificates_from_pem};
+    use torii_auth::tls::{Ca, Shown, certificates_from_pem};
     use torii_resource::ResourceKey;
     use torii_resource::kinds::GlobalSecret;
     use torii_store::{Store, StoreConfig};
@@ -220,8 +220,41 @@ mod tests {
     use super::*;
     use crate::cluster::CA_KEY;
     use crate::dial::Dialer;
-    use crate::init::single;
+    use crate::folder::ClusterMember;
+    use crate::init::{init, single};
     use crate::succession::Present;
+
+    fn member(folder: &NodeFolder, store: &Store) -> (Members, Shown) {
+        let (shown, present) = (
+            folder.shown().unwrap(),
+            Present::new(folder.trusted().unwrap()),
+        );
+        let dialer = Dialer::new(&present.trusted, &shown).unwrap();
+        let keys = TokenKeys::of(store);
+        let store = store.clone();
+        let members = Members::new(store, keys, folder, dialer, shown.clone(), present);
+        (members, shown)
+    }
+
+    /// Folders that `torii global init` made may wait for their machines.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_cluster_starts_from_folders_whose_certificates_have_ended() {
+        let place = tempfile::tempdir().unwrap();
+        let address = |last| ClusterMember {
+            name: format!("n{last}"),
+            address: IpAddr::from([127, 0, 0, last]),
+        };
+        let long_ago = clock::now() - 2 * CERTIFICATE_VALIDITY;
+        init(place.path(), &[address(1), address(2)], long_ago).unwrap();
+        let path = place.path().join("n1");
+        let folder = NodeFolder::read(&path).unwrap();
+        let store = Store::open(StoreConfig::single("n1", place.path().join("store")), None);
+        let store = store.await.unwrap();
+        let (members, shown) = member(&folder, &store);
+        members.revive(&path);
+        assert!(shown.info().not_after > clock::now().as_second());
+        store.shutdown().await;
+    }
 
     /// Machines that were asleep together have no leader who could renew anything.
     #[tokio::test(flavor = "multi_thread")]
@@ -244,18 +277,7 @@ mod tests {
         };
         store.propose(proposal).await.unwrap();
 
-        let (shown, present) = (
-            folder.shown().unwrap(),
-            Present::new(folder.trusted().unwrap()),
-        );
-        let members = Members::new(
-            store.clone(),
-            TokenKeys::of(&store),
-            &folder,
-            Dialer::new(&present.trusted, &shown).unwrap(),
-            shown.clone(),
-            present,
-        );
+        let (members, shown) = member(&folder, &store);
         let good = async {
             while shown.info().not_after < clock::now().as_second() {
                 tokio::time::sleep(Duration::from_millis(10)).await;

@@ -186,8 +186,10 @@ impl Members {
         let certificate = self.issuing(&view);
         let secret = view.get(&key).cloned();
         let secret = secret.and_then(|secret| secret.decode::<GlobalSecret>().ok());
-        let data = secret.and_then(|Secret { data }| data).unwrap_or_default();
-        let key = String::from_utf8(data).unwrap_or_default();
+        let key = secret.and_then(|Secret { data }| String::from_utf8(data?).ok());
+        // Before the first start the seed alone has it.
+        let seed = self.folder.seed.as_ref().map(|seed| seed.ca_key.clone());
+        let key = key.or(seed).unwrap_or_default();
         Ca::from_pem(&certificate, &key).map_err(|error| {
             Problem::conflict(format!(
                 "the {} {CA_KEY} is not the key of the cluster's CA ({error}): `torii global authority --rotate` makes another CA",

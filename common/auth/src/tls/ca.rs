@@ -299,6 +299,14 @@ fn params(
     Ok(params)
 }
 
+/// Checks that a certificate can be for this DNS name or IP address.
+///
+/// # Errors
+/// [`TlsError::Name`].
+pub fn check_name(name: &str) -> Result<(), TlsError> {
+    alternative_name(name).map(drop)
+}
+
 fn alternative_name(name: &str) -> Result<SanType, TlsError> {
     if let Ok(address) = name.parse::<IpAddr>() {
         return Ok(SanType::IpAddress(address));
