@@ -33,10 +33,18 @@ pub(crate) struct ZoneLine {
 }
 
 impl ZoneLines {
-    /// The line of a zone whose stream has this number, instead of an older one.
+    /// The line of a zone whose stream has this number, unless there is that of a newer one.
     pub(crate) fn open(&self, zone: &str, number: u64) -> ZoneLine {
         let (queue, asked) = mpsc::channel(QUEUE);
-        self.lock().insert(zone.to_owned(), (number, queue));
+        let mut queues = self.lock();
+        // An older stream may come here late.
+        if queues
+            .get(zone)
+            .is_none_or(|(present, _)| *present < number)
+        {
+            queues.insert(zone.to_owned(), (number, queue));
+        }
+        drop(queues);
         ZoneLine {
             lines: self.clone(),
             zone: zone.to_owned(),
@@ -118,5 +126,13 @@ mod tests {
         let (answer, ()) = tokio::join!(lines.ask("east", Question::default()), gone);
         assert_eq!(answer.unwrap_err(), GONE);
         assert!(lines.lock().is_empty());
+    }
+
+    #[tokio::test]
+    async fn an_older_line_that_comes_late_is_not_asked() {
+        let lines = ZoneLines::default();
+        let _newer = lines.open("east", 2);
+        drop(lines.open("east", 1));
+        assert_eq!(lines.lock().get("east").map(|(number, _)| *number), Some(2));
     }
 }

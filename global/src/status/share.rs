@@ -57,11 +57,12 @@ impl SharedStatus {
     pub(crate) fn connected(&self, zone: &str, connection: Connection) {
         self.own(|soft| {
             // With the lock held: the end of the connection before must not take it back.
-            if let Some(token) = &connection.token {
-                ends::measure_zone(zone, token);
+            let token = connection.token;
+            let is_newest = soft.connected(zone, connection);
+            if let Some(token) = token.filter(|_| is_newest) {
+                ends::measure_zone(zone, &token);
             }
-            soft.connected(zone, connection);
-            true
+            is_newest
         });
     }
 

@@ -77,9 +77,17 @@ pub(crate) struct Soft {
 }
 
 impl Soft {
-    /// A zone's stream opened here.
-    pub(crate) fn connected(&mut self, zone: &str, connection: Connection) {
+    /// A zone's stream opened here. Returns whether it is the newest: an older one may come here late.
+    pub(crate) fn connected(&mut self, zone: &str, connection: Connection) -> bool {
+        let known = self.own.get(zone).map(|own| own.connection);
+        if known.is_some_and(|newest| newest > connection.number) {
+            return false;
+        }
         let own = self.change(zone);
+        if connection.kind == "kuma" {
+            // It tells nothing, and what it told as Torii's is not so any more.
+            own.state.report = None;
+        }
         own.connection = connection.number;
         connection.kind.clone_into(&mut own.state.kind);
         own.state.connected = true;
@@ -97,6 +105,7 @@ impl Soft {
         own.state.report.get_or_insert_default().version = connection.version;
         // Every stream starts with everything: what was refused before is refused again, or is taken.
         own.refused.clear();
+        true
     }
 
     /// Another zone with the name, at this address, was refused. Returns the number of the refusal, and whether it is news.

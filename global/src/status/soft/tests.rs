@@ -282,3 +282,28 @@ fn of_two_zones_that_came_to_two_nodes_both_nodes_know_the_same_first() {
         assert_eq!(soft.elsewhere("east", Some(own)).as_ref(), rival);
     }
 }
+
+#[test]
+fn an_older_stream_that_comes_late_does_not_take_the_place_of_a_newer_one() {
+    let mut soft = Soft::default();
+    soft.connected("east", connection(2));
+    soft.connected("east", connection(1));
+    assert!(!soft.disconnected("east", 1, END));
+    let zone = &soft.zones("n1", ["east"].into_iter())[0];
+    assert_eq!(zone.connected, Some(true));
+}
+
+#[test]
+fn a_zone_that_is_kumas_now_has_nothing_of_what_it_told_as_toriis() {
+    let mut soft = Soft::default();
+    soft.connected("east", connection(1));
+    soft.report("east", report(4, true, vec![proxy("default/a", 4, false)]));
+    let kuma = Connection {
+        kind: "kuma",
+        ..connection(2)
+    };
+    soft.connected("east", kuma);
+    let zone = &soft.zones("n1", ["east"].into_iter())[0];
+    assert_eq!((zone.revision, zone.proxies.len()), (0, 0));
+    assert_eq!(zone.version, "1.2.3");
+}
