@@ -245,7 +245,11 @@ mod tests {
             assert!(found.is_none_or(|one| one.display_name() == "web-0"));
         }
         assert!(meant(&view, ("ZoneIngress", "in-1"), None).is_none());
-        let ingress = Resource::new::<ZoneIngress>("", "in-1", &Default::default());
+        let ingress = Resource::new::<ZoneIngress>(
+            "",
+            "in-1",
+            &<ZoneIngress as torii_resource::Kind>::Spec::default(),
+        );
         let proposal = Proposal {
             changes: vec![create(ingress)],
             ..Proposal::default()
