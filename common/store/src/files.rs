@@ -28,6 +28,10 @@ pub(crate) fn settle(file: &fs::File) -> io::Result<()> {
     Ok(rustix::fs::fadvise(file, 0, None, Advice::DontNeed)?)
 }
 
+/// Bytes of the disk that no snapshot takes: what the log's journal believes in when it moves a part into sled, and what two
+/// writers can take before they look again.
+const SPARED: u64 = 64 << 20;
+
 /// A folder that belongs to one store.
 pub(crate) trait StoreFolder: std::fmt::Debug + Send + Sync + 'static {
     /// Makes the folder if there is none.
@@ -56,6 +60,14 @@ pub(crate) trait StoreFolder: std::fmt::Debug + Send + Sync + 'static {
 
     /// Makes names durable: a new file, a rename or a removal survives a power loss only after this.
     fn sync(&self) -> io::Result<()>;
+
+    /// Checks that a large file may go on: the log on the same disk needs some room too.
+    ///
+    /// # Errors
+    /// `StorageFull` when it may not.
+    fn check_room(&self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// An open file.
@@ -209,23 +221,43 @@ impl AsyncSeek for AsyncFile {
 
 /// A folder of the system.
 #[derive(Debug)]
-pub(crate) struct SystemFolder(PathBuf);
+pub(crate) struct SystemFolder {
+    path: PathBuf,
+    /// Bytes of the disk that large files leave.
+    spared: u64,
+}
 
 impl SystemFolder {
     /// The folder with this path; it need not exist yet.
     pub(crate) fn new(path: impl Into<PathBuf>) -> Self {
-        Self(path.into())
+        Self {
+            path: path.into(),
+            spared: SPARED,
+        }
+    }
+
+    /// The same folder on a disk of which this much is for others.
+    #[cfg(test)]
+    pub(crate) fn sparing(self, spared: u64) -> Self {
+        Self { spared, ..self }
     }
 }
 
 impl StoreFolder for SystemFolder {
+    fn check_room(&self) -> io::Result<()> {
+        match free_bytes(&self.path) {
+            Some(free) if free < self.spared => Err(io::ErrorKind::StorageFull.into()),
+            _ => Ok(()),
+        }
+    }
+
     fn prepare(&self) -> io::Result<()> {
-        fs::create_dir_all(&self.0)
+        fs::create_dir_all(&self.path)
     }
 
     fn names(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in fs::read_dir(&self.0)? {
+        for entry in fs::read_dir(&self.path)? {
             // What is not text is not ours.
             names.extend(entry?.file_name().into_string());
         }
@@ -239,28 +271,28 @@ impl StoreFolder for SystemFolder {
             .write(true)
             .create(true)
             .truncate(true)
-            .open(self.0.join(name))?;
+            .open(self.path.join(name))?;
         Ok(File::System(file))
     }
 
     fn open(&self, name: &str) -> io::Result<File> {
-        fs::File::open(self.0.join(name)).map(File::System)
+        fs::File::open(self.path.join(name)).map(File::System)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        fs::rename(self.0.join(from), self.0.join(to))
+        fs::rename(self.path.join(from), self.path.join(to))
     }
 
     fn link(&self, from: &str, to: &str) -> io::Result<()> {
-        fs::hard_link(self.0.join(from), self.0.join(to))
+        fs::hard_link(self.path.join(from), self.path.join(to))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        fs::remove_file(self.0.join(name))
+        fs::remove_file(self.path.join(name))
     }
 
     fn sync(&self) -> io::Result<()> {
-        sync_directory(&self.0)
+        sync_directory(&self.path)
     }
 }
 

@@ -176,6 +176,7 @@ impl Part {
             );
             return Ok(());
         }
+        self.file.folder.check_room()?;
         self.file.write_all(data).await?;
         // The system's file says only now whether there was room.
         self.file.flush().await?;

@@ -87,7 +87,10 @@ pub(super) fn write(
     keys: &StoreKeys,
 ) -> io::Result<()> {
     let mut output = Summing {
-        inner: BufWriter::new(folder.create(name)?),
+        inner: BufWriter::new(Sparing {
+            file: folder.create(name)?,
+            folder,
+        }),
         sum: crc32fast::Hasher::new(),
     };
     output.write_all(MAGIC)?;
@@ -102,6 +105,7 @@ pub(super) fn write(
     file.write_all(&sum.to_le_bytes())?;
     file.into_inner()
         .map_err(io::IntoInnerError::into_error)?
+        .file
         .sync()
 }
 
@@ -250,6 +254,23 @@ fn verify(input: &mut BufReader<File>) -> io::Result<u64> {
         Ok(length)
     } else {
         Err(invalid("the snapshot has a wrong checksum"))
+    }
+}
+
+/// Stops before the disk is full: the log's part of this node could not go on with a full one.
+struct Sparing<'a> {
+    file: File,
+    folder: &'a dyn StoreFolder,
+}
+
+impl Write for Sparing<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.folder.check_room()?;
+        self.file.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
     }
 }
 

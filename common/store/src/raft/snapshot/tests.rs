@@ -86,6 +86,17 @@ fn a_saved_snapshot_is_loaded_again() {
 }
 
 #[test]
+fn a_snapshot_leaves_the_log_its_room_on_the_disk() {
+    let folder = tempfile::tempdir().unwrap();
+    let files = SystemFolder::new(folder.path()).sparing(u64::MAX);
+    let keys = StoreKeys::from_secret([7; 32]);
+    let (snapshots, _) = SnapshotFolder::open(Arc::new(files), None, keys).unwrap();
+    let error = snapshots.save(&meta(3), &saved(1000)).unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
+}
+
+#[test]
 fn an_older_snapshot_does_not_replace_a_newer_one() {
     let folder = tempfile::tempdir().unwrap();
     let (snapshots, _) = open(folder.path(), None).unwrap();
