@@ -110,7 +110,11 @@ async fn a_proxy_that_comes_is_no_news_on_objects_that_are_served() {
         entry.written = Some(Instant::now());
     }
     desk.look_again();
-    assert_eq!(said(&mut desk), ["a", "b"], "somebody has just written them");
+    assert_eq!(
+        said(&mut desk),
+        ["a", "b"],
+        "somebody has just written them"
+    );
 }
 
 #[test]
