@@ -9,7 +9,9 @@ pub(crate) use names::PLAIN;
 pub(crate) use operator::Operator;
 
 /// Operators of headers that take any argument, and need one.
-const WITH_ARGUMENT: [&str; 3] = ["ENVIRONMENT", "QUERY_PARAM", "UPSTREAM_METADATA"];
+const WITH_ARGUMENT: [&str; 3] = ["ENVIRONMENT", "QUERY_PARAM", UNCUT];
+/// The one of these that takes no length.
+const UNCUT: &str = "UPSTREAM_METADATA";
 
 /// The value as Envoy should read it: operators and doubled percent signs as they are, every other `%` doubled.
 pub(crate) fn value(text: &str) -> String {
@@ -43,12 +45,11 @@ pub(crate) fn literal(text: &str) -> String {
 
 /// Whether Envoy takes an operator in the value of a header.
 fn is_taken(operator: &Operator<'_>) -> bool {
-    if WITH_ARGUMENT.contains(&operator.name) {
-        return operator
-            .argument
-            .is_some_and(|argument| !argument.is_empty());
+    if !WITH_ARGUMENT.contains(&operator.name) {
+        return operator.check().is_ok();
     }
-    operator.check().is_ok()
+    let can_be_cut = |digits: &str| operator.name != UNCUT && digits.parse::<u32>().is_ok();
+    operator.argument.is_some_and(|text| !text.is_empty()) && operator.length.is_none_or(can_be_cut)
 }
 
 #[cfg(test)]
@@ -60,7 +61,7 @@ mod tests {
     use crate::policy::envoy_accepts;
 
     /// Text that only looks like an operator: Envoy refuses a whole route table for any of these.
-    const TEXT: [&str; 14] = [
+    const TEXT: [&str; 16] = [
         "%NOT_AN_OPERATOR%",
         "%req(x)%",
         "%REQ()%",
@@ -75,6 +76,8 @@ mod tests {
         "%START_TIME(%s):3%",
         "%PROTOCOL:3%",
         "%ENVIRONMENT()%",
+        "%ENVIRONMENT(A):99999999999999999999999%",
+        "%UPSTREAM_METADATA(a:b):5%",
     ];
     const WITH_ARGUMENTS: [&str; 14] = [
         "t=%START_TIME(%s.%3f)%",
