@@ -3,6 +3,7 @@
 use std::env;
 use std::fs;
 use std::process::Command;
+use std::time::Duration;
 
 use clap::Args;
 use serde_json::Value;
@@ -56,6 +57,9 @@ impl Edit {
         // An editor has a use of its own for them.
         let editors = stops()?;
         edit(file.path())?;
+        // The runtime hands out signals when it next looks for events, which it does before any timer fires: those of the editor's
+        // time must not reach whoever listens later.
+        tokio::time::sleep(Duration::from_millis(1)).await;
         drop(editors);
         let after = fs::read_to_string(file.path()).map_err(|source| Failure::Read {
             path: file.path().to_owned(),
