@@ -143,7 +143,7 @@ impl Absences {
         overdue
     }
 
-    /// How long it is until the next one's time is over.
+    /// Time until the next one's is over.
     pub(crate) fn next(&self) -> Option<Duration> {
         next(&self.lock().order, Instant::now())
     }

@@ -197,7 +197,7 @@ mod tests {
     use super::*;
     use crate::config::ZoneFlags;
 
-    /// As `torii tokens rotate user` and what it advises do it.
+    /// The key is changed as `torii tokens rotate user` does it and advises.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_zone_whose_users_have_another_key_starts_and_leaves_their_tokens_alone() {
         let folder = tempfile::tempdir().unwrap();

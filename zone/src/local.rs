@@ -35,7 +35,7 @@ pub(crate) fn overwritten(id: &ProxyId) -> String {
     format!("{OVERWRITTEN}{}/{}", id.mesh, id.name)
 }
 
-/// What a proxy brought along last.
+/// The resource that a proxy brought along last.
 pub(crate) fn brought(view: &View, id: &ProxyId) -> Brought {
     let mark = view.mark(&registration(id));
     let mark = mark.or_else(|| view.mark(&overwritten(id)));

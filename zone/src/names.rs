@@ -334,7 +334,7 @@ mod tests {
         );
     }
 
-    /// Its proxies have them, and would lose them.
+    /// The zone's proxies have them, and would lose them.
     #[tokio::test]
     async fn a_zone_that_starts_again_while_dns_is_away_knows_the_addresses_of_before() {
         let zone = TestZone::following().await;

@@ -41,7 +41,7 @@ pub(crate) struct ProblemSources {
     pub(crate) contested: Vec<ContestedPort>,
     /// Why meshes have no working authority, by name of the mesh.
     pub(crate) authorities: BTreeMap<String, String>,
-    /// One proxy of each mesh that is not there.
+    /// Meshes that are not there, each by one of its proxies.
     pub(crate) without_mesh: Vec<ProxyId>,
     /// Services some of whose endpoints take no connections.
     pub(crate) unreached: Vec<UnreachedService>,

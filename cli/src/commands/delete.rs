@@ -53,7 +53,7 @@ pub(crate) struct Delete {
 enum Gone {
     /// Since this revision, if the control plane says which.
     Now(Option<u64>),
-    /// It was not there. With its title.
+    /// The resource with this title was not there.
     Before(String),
 }
 

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use torii_resource::ResourceKey;
 use torii_store::{Change, Op};
 
-/// What a keeper may write ahead of its pace.
+/// Time by which a keeper may be ahead of its pace.
 const CREDIT: Duration = Duration::from_secs(16);
 /// Pace of writes that say again what the keeper has said last: somebody has undone it.
 const AGAIN: Duration = Duration::from_millis(500);
@@ -19,7 +19,7 @@ const EACH: Duration = Duration::from_millis(10);
 pub(crate) struct Pace {
     /// Time at which everything that was written is forgotten.
     clear: Instant,
-    /// What was written last for each key, and until when that counts.
+    /// The last write of each key, and until when that counts.
     lately: HashMap<ResourceKey, (Op, Instant)>,
 }
 

@@ -30,7 +30,7 @@ pub use crowd::{Crowd, CrowdPlace, Over};
 pub use plain::PlainPorts;
 pub use ready::{Blocker, Readiness};
 pub use refusals::{Refusals, foreign};
-pub use retries::Retries;
+pub use retries::RetrySchedule;
 pub use serve::{PeerInfo, ServeOptions, serve_plain, serve_tls};
 pub use shutdown::{Shutdown, ShutdownReason};
 pub use signals::StopSignals;

@@ -14,12 +14,12 @@ const PAUSE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_sec
 
 /// Refused offers of one stream, by what they are of.
 #[derive(Debug)]
-pub struct Retries<K> {
+pub struct RetrySchedule<K> {
     offers: Mutex<BTreeMap<K, Wait>>,
     changed: Notify,
 }
 
-impl<K> Default for Retries<K> {
+impl<K> Default for RetrySchedule<K> {
     fn default() -> Self {
         Self {
             offers: Mutex::default(),
@@ -35,7 +35,7 @@ struct Wait {
     due: Option<Instant>,
 }
 
-impl<K: Ord + Clone> Retries<K> {
+impl<K: Ord + Clone> RetrySchedule<K> {
     /// Something of this was refused.
     pub fn add(&self, of: &K) {
         let mut offers = self.lock();
@@ -48,7 +48,7 @@ impl<K: Ord + Clone> Retries<K> {
         self.changed.notify_one();
     }
 
-    /// It was taken.
+    /// Forgets a refusal: the peer has taken it since.
     pub fn forget(&self, of: &K) {
         self.lock().remove(of);
     }
@@ -92,7 +92,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn what_is_refused_is_due_once_for_each_refusal_and_not_when_it_was_taken() {
-        let retries = Retries::default();
+        let retries = RetrySchedule::default();
         let (mesh, route) = ("Mesh", "MeshGatewayRoute");
         retries.add(&mesh);
         retries.add(&route);

@@ -6,7 +6,7 @@ use tonic::{Status, Streaming};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use torii_resource::KindName;
 use torii_runtime::refusals::words;
-use torii_runtime::{Retries, clock};
+use torii_runtime::{RetrySchedule, clock};
 use torii_store::{FeedEvent as StoreEvent, View, failpoint};
 use torii_sync::kuma::KdsPeer;
 use torii_sync::pump::{self, StreamEnd};
@@ -92,7 +92,7 @@ async fn send(
         accepted,
         zone: &accepted.zone,
         timing: Timing::default(),
-        retries: Retries::default(),
+        retries: RetrySchedule::default(),
     };
     let pump = pump::send(sender, requests, queue, events, |action| notes.take(action));
     tokio::select! {
@@ -206,7 +206,7 @@ struct Notes<'a> {
     accepted: &'a Accepted,
     zone: &'a str,
     timing: Timing,
-    retries: Retries<KindName>,
+    retries: RetrySchedule<KindName>,
 }
 
 impl Notes<'_> {

@@ -36,7 +36,7 @@ fn member(pod: &str) -> &str {
 struct Roll {
     nodes: Vec<String>,
     away: BTreeMap<String, Instant>,
-    /// Those that were invited in their own place. Any other invitation of a member was used.
+    /// Nodes that were invited in their own place. Any other invitation of a member was used.
     again: BTreeSet<String>,
 }
 

@@ -126,7 +126,7 @@ fn others(redirection: &Redirection, machine: &LocalMachine) -> Vec<PortSpan> {
     led(redirection, others.map(|(_, port)| *port))
 }
 
-/// Those of these ports from which everybody who comes from outside would be led to the proxy.
+/// Picks the ports from which everybody who comes from outside would be led to the proxy.
 fn led(redirection: &Redirection, ports: impl Iterator<Item = u16>) -> Vec<PortSpan> {
     let Some(inbound) = redirection.inbound else {
         return Vec::new();

@@ -313,7 +313,7 @@ async fn the_first_of_two_proxies_with_one_name_stays_and_an_operators_later_wor
     zone.end().await;
 }
 
-/// Whoever wrote it has started the proxy with the file, too, which it brings with every stream.
+/// The operator has started the proxy with the file, too, which it brings with every stream.
 #[tokio::test]
 async fn an_operators_later_word_on_what_he_wrote_himself_stays() {
     let zone = TestZone::following().await;

@@ -1,4 +1,4 @@
-//! What other tasks ask of the engine, and see of it.
+//! The engine's handle: what other tasks ask of it, and see of it.
 
 use std::fmt;
 use std::sync::Arc;

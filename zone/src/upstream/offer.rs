@@ -8,7 +8,7 @@ use tonic::transport::Channel;
 
 use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
 use torii_resource::KindName;
-use torii_runtime::Retries;
+use torii_runtime::RetrySchedule;
 use torii_runtime::refusals::words;
 use torii_store::{Batch, FeedEvent, View};
 use torii_sync::Mark;
@@ -62,7 +62,7 @@ pub(super) async fn run(upstream: &Upstream, channel: Channel) -> String {
         standing.unoffered.clear();
     });
     let notes = Notes {
-        retries: Retries::default(),
+        retries: RetrySchedule::default(),
         at_global: upstream.second_copies.at_global(),
     };
     let pump = pump::send(sender, requests, queue, events, |action| {
@@ -79,7 +79,7 @@ pub(super) async fn run(upstream: &Upstream, channel: Channel) -> String {
 /// Words of the sending machine about the global.
 #[derive(Debug)]
 struct Notes {
-    retries: Retries<KindName>,
+    retries: RetrySchedule<KindName>,
     at_global: AtGlobal,
 }
 
@@ -114,7 +114,7 @@ impl Notes {
 async fn feed_sender(
     upstream: &Upstream,
     scope: &SyncScope,
-    (feed, retries): (mpsc::Sender<sender::SenderEvent>, &Retries<KindName>),
+    (feed, retries): (mpsc::Sender<sender::SenderEvent>, &RetrySchedule<KindName>),
 ) {
     let view = upstream.store.view();
     let mut watch = upstream.store.watch(view.revision());
@@ -184,7 +184,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn what_the_global_refuses_is_told_and_offered_again_until_it_is_taken() {
         let notes = Notes {
-            retries: Retries::default(),
+            retries: RetrySchedule::default(),
             at_global: SecondCopies::default().at_global(),
         };
         let mut standing = UpstreamStatus::default();

@@ -52,7 +52,7 @@ pub(crate) struct Desk {
     /// Kinds of which the plane did not let something go: it may when something else has changed, and then at this time.
     kept: BTreeMap<&'static str, &'static Descriptor>,
     kept_until: Option<Instant>,
-    /// What it did not let go: that is said once.
+    /// Resources that it did not let go: that is said once.
     stays: BTreeSet<ResourceKey>,
     /// Ingresses that have changed at the plane, perhaps by their zone alone.
     doubted: BTreeSet<Id>,

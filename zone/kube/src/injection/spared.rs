@@ -1,4 +1,4 @@
-//! What goes past a pod's proxy, as Kuma's annotations say it.
+//! Traffic that goes past a pod's proxy, as Kuma's annotations say it.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! What keeps the pods of an instance from serving, in the cluster's words: a Deployment says no more than that it has too few.
+//! Causes that keep the pods of an instance from serving, in the cluster's words: a Deployment says no more than that it has too few.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;

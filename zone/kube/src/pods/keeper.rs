@@ -40,7 +40,7 @@ pub(crate) struct PodKeeping {
     pub(crate) zone: Plane,
     /// CA certificate of the zone (PEM).
     pub(crate) ca: String,
-    /// What tells this cluster and its zone from others.
+    /// Marks that tell this cluster and its zone from others.
     pub(crate) origin: PodOrigin,
     /// Recorder of what has happened to pods.
     pub(crate) events: EventBook,

@@ -36,7 +36,7 @@ pub(super) struct Known {
 pub(super) struct Touched {
     pub(super) pods: BTreeSet<Id>,
     pub(super) services: BTreeSet<Id>,
-    /// What proxies have brought whose pods are gone. A zone cannot tell those from proxies that are cut off.
+    /// Resources of proxies whose pods are gone. A zone cannot tell those from proxies that are cut off.
     pub(super) left: BTreeMap<ResourceKey, &'static Descriptor>,
 }
 

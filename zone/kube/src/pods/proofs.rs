@@ -55,7 +55,7 @@ impl Denial {
 }
 
 impl Proofs {
-    /// These pods may need a token.
+    /// Notes pods that may need a token.
     pub(super) fn look_at(&mut self, pods: impl IntoIterator<Item = Id>) {
         self.unproven.extend(pods);
     }
@@ -71,7 +71,7 @@ impl Proofs {
         self.unproven.extend(self.denied.keys().cloned());
     }
 
-    /// There is no such pod any more.
+    /// Forgets a pod that is gone.
     pub(super) fn forget(&mut self, pod: &Id) {
         self.proven.remove(pod);
     }

@@ -1,4 +1,4 @@
-//! What proxies in pods had at the zone, when their pods went while no control plane led: nobody is to be sent there.
+//! Resources that proxies in pods had at the zone, when their pods went while no control plane led: nobody is to be sent there.
 
 use std::collections::BTreeSet;
 

@@ -95,7 +95,7 @@ async fn nobody_is_sent_to_an_application_whose_proxy_is_lost() {
     zone.end().await;
 }
 
-/// They serve on, and so does whoever sends to them: only the way between them and their zone is cut.
+/// The proxies serve on, and so does whoever sends to them: only the way between them and their zone is cut.
 #[tokio::test]
 async fn applications_stay_in_use_when_most_proxies_are_lost_at_once() {
     let zone = TestZone::following().await;

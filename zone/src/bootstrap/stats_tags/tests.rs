@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::{all, written};
 
-/// What Kuma's own bootstrap has.
+/// Tags of Kuma's own bootstrap (control-plane-api §11.5).
 const KUMAS: [(&str, &str); 6] = [
     ("name", r"^grpc\.((.+)\.)"),
     ("status", r"^grpc.*streams_closed(_([0-9]+))"),

@@ -75,7 +75,7 @@ async fn a_zone_that_listens_everywhere_is_where_it_calls_from() {
     }
 }
 
-/// As a machine that has lost its power, or a firewall that drops what it does not like.
+/// Machines without power are silent so, and firewalls that drop what they do not like.
 #[tokio::test]
 async fn a_silent_address_keeps_no_zone_from_the_others_of_its_global() {
     let there = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -70,7 +70,7 @@ impl Entry {
         changed.contains(key) || waits()
     }
 
-    /// It is written again soon. Whoever changes its resource time and again, such as another program that has another version of it, finds it put
+    /// Has it written again soon. Whoever changes its resource time and again, such as another program that has another version of it, finds it put
     /// back after longer and longer pauses: else both would do nothing else.
     pub(super) fn put_back(&mut self, now: Instant) {
         let lately = self

@@ -1,4 +1,4 @@
-//! What is said on objects: what the door has said, and who serves them.
+//! Status of objects: what the door has said, and who serves them.
 
 use std::time::Duration;
 

@@ -91,7 +91,7 @@ fn a_mesh_gateway_that_is_made_anew_touches_its_proxies() {
     assert_eq!(view(&index, "a").shape.listeners[0].routes.len(), 1);
 }
 
-/// As applications, whose inbounds are out of use then.
+/// Applications get nothing either: their inbounds are out of use then.
 #[test]
 fn a_gateway_that_is_open_to_all_meshes_gets_nothing_while_it_is_lost() {
     let mut index = Index::new("east");
