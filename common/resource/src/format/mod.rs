@@ -14,7 +14,7 @@ mod lines;
 mod metadata;
 mod node;
 pub mod open;
-mod path;
+pub(crate) mod path;
 pub mod proto_json;
 pub mod spec;
 pub mod universal;

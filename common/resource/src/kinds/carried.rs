@@ -1,8 +1,10 @@
 //! Kuma's newer kinds, which Torii stores as they came and passes on to Kuma zones. They have no effect on its own
 //! proxies (docs/decisions: "Kuma's newer kinds").
 //!
-//! Their specs are JSON, on disk and on the wire. Only the shape is looked at, never what a spec means: its fields, and
-//! what its targets are. A kind is a line in [`crate::registry`].
+//! Their specs are JSON, on disk and on the wire. Only the shape is looked at, never what a spec means: its fields,
+//! what its targets are, and its durations. A kind is a line in [`crate::registry`].
+
+mod durations;
 
 use serde_json::{Map, Value};
 
@@ -171,7 +173,10 @@ pub(crate) fn selects_proxies(fields: &[Field]) -> bool {
 pub(crate) fn check(fields: &[Field], spec: &[u8]) -> Violations {
     let mut violations = Violations::new();
     match serde_json::from_slice::<Map<String, Value>>(spec) {
-        Ok(spec) => check_fields(fields, &spec, &mut violations),
+        Ok(spec) => {
+            check_fields(fields, &spec, &mut violations);
+            durations::check(&spec, &mut violations);
+        }
         Err(error) => violations.add("spec", format!("must be an object: {error}")),
     }
     violations
