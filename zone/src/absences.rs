@@ -17,6 +17,9 @@ use torii_mesh::ProxyId;
 const TOGETHER: usize = 256;
 /// Time in which Envoys come back that could not reach their zone: the pauses between their attempts grow to half of it.
 pub(crate) const RETURN: Duration = Duration::from_secs(60);
+/// Longest time for which an ingress that is away is excused. A zone whose proxies have all died looks like one that none of them
+/// reaches, and other zones would be sent to it for ever.
+pub(crate) const INGRESS_EXCUSED: Duration = Duration::from_secs(5 * 60);
 
 /// The proxies of a zone that are away. Cheap to clone: all clones are one list.
 #[derive(Clone, Debug, Default)]
@@ -167,11 +170,14 @@ impl Absences {
         };
         // Somebody is back at last: now the others come, too.
         let is_first_look = std::mem::replace(&mut absence.excused, here == 0);
-        let until = if here == 0 || is_first_look {
+        let mut until = if here == 0 || is_first_look {
             now + RETURN
         } else {
             absence.since + RETURN
         };
+        if id.is_ingress() {
+            until = until.min(absence.since + INGRESS_EXCUSED);
+        }
         if away <= here && !is_first_look || until <= now {
             return false;
         }
