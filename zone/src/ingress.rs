@@ -100,12 +100,6 @@ pub(crate) fn keep_announced(brought: &mut ParsedResource, stored: Option<&Resou
     brought.spec = spec.encode_to_vec().into();
 }
 
-/// Whether an ingress was lost and is not back: nobody is to be sent to it.
-pub(crate) fn is_lost(view: &View, id: &ProxyId) -> bool {
-    let mark = view.mark(&local::registration(id));
-    mark.is_some_and(|mark| !Brought::read(mark).out.is_empty())
-}
-
 /// Sends nobody to an ingress that is lost; nothing when that is so, or when the proxy did not bring its resource.
 pub(crate) fn missed(view: &View, id: &ProxyId) -> Option<Proposal> {
     let mark = local::registration(id);

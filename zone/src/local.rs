@@ -56,13 +56,15 @@ pub(crate) fn lost(view: &View) -> impl Iterator<Item = ProxyId> {
     lost.map(|(id, _)| id)
 }
 
-/// Proxies that a batch says something new of, and whether they are lost.
-pub(crate) fn lost_in(batch: &Batch) -> impl Iterator<Item = (ProxyId, bool)> {
-    batch.marks.iter().filter_map(|(name, mark)| {
-        let mark = mark.as_ref().map(|mark| Brought::read(mark));
-        let is_lost = mark.is_some_and(|mark| !mark.out.is_empty());
-        Some((registered_by(name)?, is_lost))
-    })
+/// Whether a proxy was lost and is not back: nobody is to be sent to it.
+pub(crate) fn is_lost(view: &View, id: &ProxyId) -> bool {
+    let mark = view.mark(&registration(id));
+    mark.is_some_and(|mark| !Brought::read(mark).out.is_empty())
+}
+
+/// Proxies whose marks a batch changes.
+pub(crate) fn registered_in(batch: &Batch) -> impl Iterator<Item = ProxyId> {
+    batch.marks.keys().filter_map(|name| registered_by(name))
 }
 
 fn registered_by(mark: &str) -> Option<ProxyId> {

@@ -4,6 +4,7 @@
 //! decided by `torii-mesh` and `torii-render`; this file only passes things on.
 
 mod handle;
+mod lost;
 mod picture;
 mod render;
 mod zone_proxies;
@@ -179,9 +180,7 @@ impl Engine {
             .iter()
             .map(|change| (change.key.clone(), change.after.clone()));
         let mut touched = self.index.apply_with(last_good::changed(batch), changes);
-        touched
-            .sidecars
-            .extend(self.index.lose(local::lost_in(batch)));
+        self.note_lost(local::registered_in(batch), &mut touched);
         let mut generated = self.generated.borrow().clone();
         generated.local = generated.local.max(batch.revision);
         if let Some(mark) = local::mark_in(batch) {
@@ -260,9 +259,12 @@ impl Engine {
                         Err(_) => break,
                     }
                 }
-                self.render(proxies, generated).await;
+                self.render(proxies.clone(), generated).await;
+                // Others are sent to one that was lost when it has its configuration.
+                self.follow_lost(proxies.into_iter()).await;
                 return other;
             }
+            Wish::Lost(id) => self.follow_lost(std::iter::once(id)).await,
             Wish::Followed(followed) => {
                 self.followed = Some(followed);
                 self.follow(Touched::default(), generated).await;

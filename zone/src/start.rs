@@ -214,6 +214,7 @@ impl Parts {
             absences: absences.clone(),
             slots: slots.clone(),
             reports: reports.clone(),
+            engine: handle.clone(),
         };
         let departures = keep(store.clone(), departures, board.clone(), absences.clone());
         tasks.spawn_loop("keeper departures", departures);

@@ -95,6 +95,7 @@ impl TestZone {
             absences: door.absences.clone(),
             slots: door.slots.clone(),
             reports: door.reports.clone(),
+            engine: door.engine.clone(),
         };
         let ingresses = IngressAnnouncements {
             offer: offer.clone(),

@@ -2,7 +2,7 @@
 //!
 //! One that was stopped is gone: so is the Dataplane that it brought along. One that was lost is missed until it is back or
 //! somebody deletes its Dataplane; nobody is sent to it meanwhile. What people wrote stays as it is. When most are lost at once,
-//! it is rather this control plane that is cut off.
+//! it is rather this control plane that is cut off (decision 063).
 
 use std::cell::LazyCell;
 
@@ -15,6 +15,7 @@ use torii_mesh::ProxyId;
 use torii_store::{Changed, Proposal, View};
 
 use crate::absences::Absences;
+use crate::regen::Handle;
 use crate::slots::Slots;
 use crate::{ingress, local, lost};
 
@@ -24,6 +25,7 @@ pub(crate) struct Departures {
     pub(crate) absences: Absences,
     pub(crate) slots: Slots,
     pub(crate) reports: Reports,
+    pub(crate) engine: Handle,
 }
 
 impl Keeper for Departures {
@@ -53,6 +55,9 @@ impl Keeper for Departures {
             }
             if view.get(&id.key()).is_none() {
                 self.reports.forget(id);
+            }
+            if !stopped {
+                self.engine.lost(id.clone());
             }
             self.absences.end(id);
         }

@@ -10,7 +10,7 @@ use torii_resource::Kind as _;
 use torii_resource::kinds::ZoneIngress;
 use torii_store::{Changed, Proposal, View};
 
-use crate::ingress::{ZoneOffer, announce, is_lost};
+use crate::ingress::{ZoneOffer, announce};
 use crate::local;
 use crate::slots::Slots;
 use crate::tunnel::TunnelPlace;
@@ -46,7 +46,7 @@ impl Keeper for IngressAnnouncements {
             if !registered && !self.slots.wanted(&id) {
                 return None;
             }
-            let lost = is_lost(view, &id);
+            let lost = local::is_lost(view, &id);
             let tunnels = TunnelPlace::of(view, &self.zone, &self.tunnel_key, ingress);
             let services = if lost { &[][..] } else { &services };
             announce(ingress, services, tunnels.as_ref())

@@ -22,6 +22,8 @@ pub(crate) struct Handle {
 pub(super) enum Wish {
     /// The first stream of a proxy has opened.
     Render(ProxyId),
+    /// The mark of a proxy may say that it is lost.
+    Lost(ProxyId),
     /// Progress of the copy of the global that came without any change.
     Followed(FollowedMark),
     /// Addresses of host names are others.
@@ -52,6 +54,11 @@ impl Handle {
     pub(crate) fn render(&self, id: ProxyId) {
         // The engine is gone only when the process ends.
         let _ = self.wishes.send(Wish::Render(id));
+    }
+
+    /// Says that a proxy may have been marked as lost. That it is back the engine sees when its stream opens.
+    pub(crate) fn lost(&self, id: ProxyId) {
+        let _ = self.wishes.send(Wish::Lost(id));
     }
 
     /// Says how far the copy of the global is.

@@ -118,6 +118,7 @@ async fn applications_stay_in_use_when_most_proxies_are_lost_at_once() {
             absences,
             slots,
             reports: zone.door.reports.clone(),
+            engine: zone.door.engine.clone(),
         };
         let wish = keeper.wish(&zone.store.view(), clock::now());
         drop(held);
