@@ -124,11 +124,13 @@ impl<K: Keeper> Loop<K> {
         let Some(rest) = self.pace.write(&wish.proposal.changes, Instant::now()) else {
             return Next::Now;
         };
-        self.hindered(
-            wish,
-            "writes so often that it is held back: does somebody change back what it writes? `torii audit` shows who",
-        );
-        Next::Rest(rest)
+        if rest.too_often {
+            self.hindered(
+                wish,
+                "writes so often that it is held back: does somebody change back what it writes? `torii audit` shows who",
+            );
+        }
+        Next::Rest(rest.time)
     }
 
     fn failed(&mut self, wish: Wish, error: &Error) -> Next {
