@@ -115,7 +115,25 @@ pub fn check(redirection: &Redirection, machine: &LocalMachine) -> Vec<Concern> 
                 .to_owned(),
         );
     }
+    concerns.extend(past_the_proxy(redirection, machine).map(Concern::Advice));
     concerns
+}
+
+/// Advice on servers behind a forwarder of the machine. Questions to them are left alone, because the forwarder's own are among
+/// them, and not every application asks the first server first.
+fn past_the_proxy(redirection: &Redirection, machine: &LocalMachine) -> Option<String> {
+    let servers = machine.servers.iter();
+    let past = servers.filter(|server| !redirection.servers.contains(server));
+    let past: Vec<String> = past.map(ToString::to_string).collect();
+    (redirection.questions == Questions::Own && !past.is_empty()).then(|| {
+        format!(
+            "/etc/resolv.conf has {} behind a program of this machine, and questions that go there do not come to the proxy: \
+             applications that ask all servers or each in turn (musl, `options rotate`) send names of the mesh there, and do not \
+             always find them; leave only that program in the file, or say --redirect-all-dns-traffic and name its user, as \
+             --exclude-outbound-ports-for-uids udp:53:UID",
+            past.join(" and ")
+        )
+    })
 }
 
 /// Ports of other programs that the proxy's user runs, such as gateways, which would be led to the proxy. Its own for what comes from outside it

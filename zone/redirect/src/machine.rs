@@ -20,6 +20,8 @@ pub struct LocalMachine {
     pub kuma: bool,
     /// Applications ask systemd-resolved by its own socket, where no rule sees their questions.
     pub resolved: bool,
+    /// Servers that it asks for names.
+    pub servers: Vec<IpAddr>,
     /// Whether a firewall drops what comes in to a port that it does not know.
     pub firewall: bool,
     /// Ports that the machine leads on to containers.
@@ -78,6 +80,7 @@ impl LocalMachine {
             firewall: drop_strangers(&rules),
             published: published(&rules),
             session: session(),
+            servers: name_servers().iter().map(SocketAddr::ip).collect(),
             listeners: ["/proc/net/tcp", "/proc/net/tcp6"]
                 .map(|table| listeners(&read(table)))
                 .concat(),

@@ -144,6 +144,26 @@ fn a_forwarder_whose_user_is_spared_may_ask() {
 }
 
 #[test]
+fn servers_behind_a_forwarder_are_named() {
+    let mut forwarding = machine();
+    forwarding.servers = redirection().servers;
+    assert_eq!(check(&redirection(), &forwarding), []);
+    forwarding.servers.push("10.0.0.2".parse().unwrap());
+    let (obstacle, advice) = concern(&redirection(), &forwarding);
+    assert!(
+        !obstacle && advice.contains("has 10.0.0.2 behind") && advice.contains("rotate"),
+        "{advice}"
+    );
+    // What the advice says, and whoever wants no names.
+    for questions in [Questions::All, Questions::None] {
+        let mut other = redirection();
+        other.questions = questions;
+        other.spared.users.push("udp:53:101".parse().unwrap());
+        assert_eq!(check(&other, &forwarding), []);
+    }
+}
+
+#[test]
 fn what_has_to_be_seen_to_is_an_advice() {
     let mut alone = machine();
     alone.routes.pop();
