@@ -147,15 +147,17 @@ mod tests {
 
     #[tokio::test]
     async fn a_port_alone_says_whether_somebody_listens() {
-        let application = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        // The port is ours before anybody listens there: one that is given back may be another test's at once.
+        let application = TcpSocket::new_v4().unwrap();
+        application.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
         let machine = application.local_addr().unwrap();
         let port = machine.port();
         let probe: ApplicationProbe = port.to_string().parse().unwrap();
         assert!(probe.is_asked(&format!("/{port}").parse().unwrap()));
         assert!(!probe.is_asked(&format!("/{port}/").parse().unwrap()));
-        assert_eq!(probe.ask(machine, HeaderMap::new()).await, StatusCode::OK);
-        drop(application);
         let answer = probe.ask(machine, HeaderMap::new()).await;
         assert_eq!(answer, StatusCode::BAD_GATEWAY);
+        let _listener = application.listen(1).unwrap();
+        assert_eq!(probe.ask(machine, HeaderMap::new()).await, StatusCode::OK);
     }
 }

@@ -260,15 +260,21 @@ fn is_listened_on(port: u16) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::net::TcpListener;
-
     use super::*;
+
+    /// A socket that has a port and does not listen yet, as Envoy's at its start. A port that is given back may be another
+    /// test's at once.
+    fn bound() -> (TcpSocket, u16) {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_reuseaddr(true).unwrap();
+        socket.bind((Ipv4Addr::UNSPECIFIED, 0).into()).unwrap();
+        let port = socket.local_addr().unwrap().port();
+        (socket, port)
+    }
 
     #[tokio::test]
     async fn names_are_answered_when_applications_get_to_them() {
-        let envoy = TcpListener::bind("0.0.0.0:0").unwrap();
-        let port = envoy.local_addr().unwrap().port();
-        drop(envoy);
+        let (envoy, port) = bound();
         let presence = Arc::new(Presence {
             beat: Mutex::new(None),
             servers: watch::Sender::new(Vec::new()),
@@ -281,7 +287,7 @@ mod tests {
         known.send_replace(Some(Arc::default()));
         tokio::task::yield_now().await;
         assert!(names.borrow().is_none(), "nobody takes connections yet");
-        let _envoy = TcpListener::bind(("0.0.0.0", port)).unwrap();
+        let _envoy = envoy.listen(1).unwrap();
         names.changed().await.unwrap();
         drop(known);
         answering.await.unwrap();
@@ -303,14 +309,12 @@ mod tests {
         assert!(ended.await.unwrap().is_err());
     }
 
-    #[test]
-    fn a_port_is_listened_on_when_somebody_takes_connections_there() {
-        let listener = TcpListener::bind("0.0.0.0:0").unwrap();
-        let port = listener.local_addr().unwrap().port();
-        assert!(is_listened_on(port));
-        drop(listener);
+    #[tokio::test]
+    async fn a_port_is_listened_on_when_somebody_takes_connections_there() {
+        let (socket, port) = bound();
         assert!(!is_listened_on(port));
         // To find out is in nobody's way.
-        TcpListener::bind(("0.0.0.0", port)).unwrap();
+        let _listener = socket.listen(1).unwrap();
+        assert!(is_listened_on(port));
     }
 }

@@ -107,7 +107,7 @@ async fn a_gateway_that_is_asked_to_stop_cuts_no_request() {
     })
     .await
     .unwrap();
-    // As `timeout` does it: one signal for the group, and one for the process. Others (`dumb-init`) send the first alone.
+    // As `dumb-init` does it: one signal for the group. A second one that a busy machine delays would be a second wish.
     let group = format!("-{}", gateway.id().await.unwrap());
     let mut stop = std::process::Command::new("kill");
     assert!(
@@ -116,7 +116,12 @@ async fn a_gateway_that_is_asked_to_stop_cuts_no_request() {
             .unwrap()
             .success()
     );
-    gateway.stop().await;
+    wait_until("the gateway ends", DEADLINE, || async {
+        let has_ended = !gateway.is_running().await;
+        has_ended.then_some(()).ok_or_else(|| "it runs".to_owned())
+    })
+    .await
+    .unwrap();
 
     for answer in slow {
         assert_eq!(answer.await.unwrap().unwrap().status, 200);
