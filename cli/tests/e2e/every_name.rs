@@ -1,12 +1,14 @@
 //! Every kind of name, asked for by every kind of client, on a machine whose traffic goes through the proxy: what it leads to is in other
-//! zones, and in another mesh.
+//! zones, and in another mesh. Names do not need a control plane that runs.
 
 use std::process::Command;
 
+use tempfile::TempDir;
 use torii_cli::playground::{Server, Site, wait_until};
 
+use crate::returns::are_back;
 use crate::transparent_proxy::{
-    answer_every_question, has_machines, pass_on_a_machine, reach, said, start_proxy,
+    Running, answer_every_question, has_machines, pass_on_a_machine, reach, said, start_proxy,
 };
 use crate::{DEADLINE, binary, names, with_envoy};
 
@@ -115,29 +117,49 @@ async fn ask_for_all() {
     said(install).unwrap();
     let of_default = OF_THE_MESH.iter().chain(&OF_ALL_MESHES);
     let of_default: Vec<_> = of_default.copied().collect();
-    for client in CLIENTS {
-        ask(&site, "default", client, &of_default).await;
-    }
+    ask(&site, "default", CLIENTS[1], &of_default).await;
     let told = site.torii_in("east", &["get", "names", "backend.mesh"], "");
     let told = told.await.unwrap();
     let lost = told.split("NOT GIVEN").nth(1).unwrap_or_default();
     assert!(lost.contains("envious"), "{told}");
     // The gateway's own mesh has its names, too, and none of the other's services.
     ask(&site, "other", CLIENTS[0], &OF_ALL_MESHES).await;
+    let proxy = ask(&site, "default", CLIENTS[0], &of_default).await;
+    ask_without_control_planes(&site, &of_default).await;
+    drop(proxy);
     for server in &servers {
         server.kill9().await;
     }
     site.stop().await;
 }
 
-/// Asks as an application beside a proxy of this kind.
-async fn ask(site: &Site, mesh: &str, client: &str, names: &[(&str, &str)]) {
+/// Stops the global, the zone of the services and that of the application, and starts the last one again. Each name is reached at
+/// the first attempt.
+async fn ask_without_control_planes(site: &Site, names: &[(&str, &str)]) {
+    let all_are_reached = |when: &str| {
+        for (name, zone) in names {
+            let answer = reach(&format!("http://{name}/"));
+            assert_eq!(answer.trim(), *zone, "{name} {when}");
+        }
+    };
+    let [east, north] = ["east", "north"].map(|zone| &site.zone(zone).unwrap().control_plane);
+    for plane in [site.global(0).unwrap(), north, east] {
+        plane.stop().await;
+        all_are_reached(&format!("without {}", plane.name()));
+    }
+    east.start().await.unwrap();
+    are_back(site, "east", &["default/visitor"]).await;
+    all_are_reached("from a zone that has started without the global");
+}
+
+/// Asks as an application beside a proxy of this kind. Returns the proxy, which runs while it is kept, with its folder.
+async fn ask(site: &Site, mesh: &str, client: &str, names: &[(&str, &str)]) -> (Running, TempDir) {
     let folder = tempfile::tempdir().unwrap();
     let document = format!(
         "type: Dataplane\nmesh: {mesh}\nname: visitor\nnetworking:\n  address: HERE\n  {client}\n  transparentProxying: \
          {{redirectPortInbound: 15006, redirectPortOutbound: 15001}}\n"
     );
-    let _proxy = start_proxy(site, folder.path(), &document).await;
+    let proxy = start_proxy(site, folder.path(), &document).await;
     for (name, zone) in names {
         let what = format!("{name} is reached from the mesh {mesh}, {client}");
         wait_until(&what, DEADLINE, || async {
@@ -155,4 +177,5 @@ async fn ask(site: &Site, mesh: &str, client: &str, names: &[(&str, &str)]) {
         let at_once = answer.contains("curl: (") && !answer.contains("timed out");
         assert!(at_once, "{name} from the mesh {mesh}: {answer}");
     }
+    (proxy, folder)
 }

@@ -40,6 +40,7 @@ mod peers;
 mod policies;
 mod readme;
 mod recorded;
+mod returns;
 mod rivals;
 mod scale;
 mod served;

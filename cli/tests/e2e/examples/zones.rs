@@ -6,6 +6,7 @@ use torii_cli::playground::{Site, wait_until};
 
 use super::end;
 use super::reader::Reader;
+use crate::returns::are_back;
 use crate::{DEADLINE, with_envoy};
 
 /// Two zones, and somebody who has done what the example says.
@@ -107,7 +108,7 @@ async fn the_global_is_gone(site: &Site) {
     let zone = &site.zone("east").unwrap().control_plane;
     zone.stop().await;
     zone.start().await.unwrap();
-    site.zone_ready("east").await.unwrap();
+    are_back(site, "east", &["stock-gateway-east", "out"]).await;
     for _ in 0..20 {
         assert_eq!(ask(site).await.unwrap(), "orders from west");
     }
