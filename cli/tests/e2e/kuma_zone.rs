@@ -1,5 +1,7 @@
 //! The recorded first contact of a real Kuma 2.13.9 zone, replayed against a running Torii global.
 
+mod ingress;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -9,13 +11,15 @@ use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::CompressionEncoding;
-use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
+use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Request, Streaming};
 use torii_cli::playground::{Site, gateway, route};
 use torii_proto::envoy::config::core::v3::Node;
-use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
-use torii_proto::kuma::mesh::v1alpha1::KumaResource;
+use torii_proto::envoy::service::discovery::v3::{
+    DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
+};
 use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
+use torii_proto::kuma::mesh::v1alpha1::{KumaResource, kuma_resource};
 use torii_resource::registry;
 
 use crate::{DEADLINE, without_envoy};
@@ -60,6 +64,44 @@ fn read(file: &Path) -> Vec<DeltaDiscoveryRequest> {
         .collect()
 }
 
+/// A connection of the zone to the global.
+async fn client(site: &Site) -> KDSSyncServiceClient<Channel> {
+    let node = site.layout().node_address(0);
+    let tls = ClientTlsConfig::new()
+        .ca_certificate(Certificate::from_pem(
+            std::fs::read(site.layout().global_ca()).unwrap(),
+        ))
+        .domain_name(node.to_string());
+    let endpoint =
+        Endpoint::from_shared(format!("https://{}", SocketAddr::from((node, 5685)))).unwrap();
+    let channel = endpoint.tls_config(tls).unwrap().connect().await.unwrap();
+    // As a zone does: gzip both ways.
+    KDSSyncServiceClient::new(channel)
+        .send_compressed(CompressionEncoding::Gzip)
+        .accept_compressed(CompressionEncoding::Gzip)
+}
+
+/// A call with the headers of the recorded zone.
+fn request<T>(sent: mpsc::Receiver<T>) -> Request<ReceiverStream<T>> {
+    let mut request = Request::new(ReceiverStream::new(sent));
+    let metadata = request.metadata_mut();
+    metadata.insert("client-id", ZONE.parse().unwrap());
+    metadata.insert("kds-version", "v3".parse().unwrap());
+    metadata.append("features", "zone-ping-health".parse().unwrap());
+    metadata.append("features", "hash-suffix".parse().unwrap());
+    metadata.insert("version", "2.13.9".parse().unwrap());
+    request
+}
+
+/// Meta of a resource that the global has sent, and the type and the bytes of its spec.
+fn opened(resource: &Resource) -> (kuma_resource::Meta, String, Vec<u8>) {
+    let any = resource.resource.as_ref().unwrap();
+    assert_eq!(any.type_url, WRAPPER);
+    let body = KumaResource::decode(any.value.as_slice()).unwrap();
+    let spec = body.spec.unwrap();
+    (body.meta.unwrap(), spec.type_url, spec.value)
+}
+
 /// A stream of the recorded zone, with everything subscribed.
 struct Zone {
     requests: mpsc::Sender<DeltaDiscoveryRequest>,
@@ -68,31 +110,16 @@ struct Zone {
 
 impl Zone {
     async fn join(site: &Site, subscriptions: &[DeltaDiscoveryRequest]) -> Self {
-        let node = site.layout().node_address(0);
-        let tls = ClientTlsConfig::new()
-            .ca_certificate(Certificate::from_pem(
-                std::fs::read(site.layout().global_ca()).unwrap(),
-            ))
-            .domain_name(node.to_string());
-        let endpoint =
-            Endpoint::from_shared(format!("https://{}", SocketAddr::from((node, 5685)))).unwrap();
-        let channel = endpoint.tls_config(tls).unwrap().connect().await.unwrap();
-        // As a zone does: gzip both ways, everything subscribed before anything is read.
-        let mut client = KDSSyncServiceClient::new(channel)
-            .send_compressed(CompressionEncoding::Gzip)
-            .accept_compressed(CompressionEncoding::Gzip);
+        // As a zone does: everything is subscribed before anything is read.
         let (requests, sent) = mpsc::channel(128);
         for subscription in subscriptions {
             requests.send(subscription.clone()).await.unwrap();
         }
-        let mut request = Request::new(ReceiverStream::new(sent));
-        let metadata = request.metadata_mut();
-        metadata.insert("client-id", ZONE.parse().unwrap());
-        metadata.insert("kds-version", "v3".parse().unwrap());
-        metadata.append("features", "zone-ping-health".parse().unwrap());
-        metadata.append("features", "hash-suffix".parse().unwrap());
-        metadata.insert("version", "2.13.9".parse().unwrap());
-        let answer = client.global_to_zone_sync(request).await.unwrap();
+        let answer = client(site)
+            .await
+            .global_to_zone_sync(request(sent))
+            .await
+            .unwrap();
         Self {
             requests,
             answers: answer.into_inner(),
@@ -118,6 +145,16 @@ impl Zone {
         };
         self.requests.send(acknowledgement).await.unwrap();
         answer
+    }
+
+    /// The next response of a type; those of others are passed over.
+    async fn next_of(&mut self, kind: &str) -> DeltaDiscoveryResponse {
+        loop {
+            let answer = self.next(kind).await;
+            if answer.type_url == kind {
+                return answer;
+            }
+        }
     }
 
     /// The first answers, by type, until each of these types has one; no other type may be answered.
@@ -175,10 +212,9 @@ async fn a_recorded_kuma_zone_gets_answers_that_it_would_accept_and_keeps_what_n
     assert!(said.contains("MeshTimeout"), "{said}");
     let answer = zone.next("MeshTimeout").await;
     assert_eq!(answer.type_url, "MeshTimeout");
-    let body = answer.resources[0].resource.as_ref().unwrap();
-    let body = KumaResource::decode(body.value.as_slice()).unwrap();
+    let (_, _, spec) = opened(&answer.resources[0]);
     assert_eq!(
-        String::from_utf8(body.spec.unwrap().value).unwrap(),
+        String::from_utf8(spec).unwrap(),
         r#"{"targetRef":{"kind":"Mesh"},"to":[{"targetRef":{"kind":"Mesh"},"default":{"idleTimeout":"1h","tomorrow":[1.5]}}]}"#
     );
     site.torii(&["delete", "meshtimeout", "slow"], "")
@@ -186,6 +222,7 @@ async fn a_recorded_kuma_zone_gets_answers_that_it_would_accept_and_keeps_what_n
         .unwrap();
     let gone = zone.next("the removal").await;
     assert_eq!(gone.removed_resources.len(), 1, "{gone:?}");
+    services_come_and_go(&site, &mut zone).await;
     drop(zone);
 
     // Whoever was away meanwhile hears of the removal too: from now on "none" is what the global means.
@@ -199,6 +236,27 @@ async fn a_recorded_kuma_zone_gets_answers_that_it_would_accept_and_keeps_what_n
     site.stop().await;
 }
 
+/// A Kuma zone speaks TLS to no service of a PERMISSIVE mesh that its ServiceInsight lacks, and the global makes that (kds §6.3).
+async fn services_come_and_go(site: &Site, zone: &mut Zone) {
+    const EXTERNAL: &str = "{type: ExternalService, mesh: default, name: bank, tags: {kuma.io/service: payments}, networking: \
+        {address: '192.0.2.1:443'}}";
+    site.apply(EXTERNAL).await.unwrap();
+    let answer = zone.next_of("ServiceInsight").await;
+    let [insight] = answer.resources.as_slice() else {
+        panic!("{answer:?}");
+    };
+    let (meta, type_url, spec) = opened(insight);
+    assert!(meta.name.starts_with("all-services-default"), "{meta:?}");
+    assert_eq!(meta.mesh, "default");
+    assert!(type_url.ends_with(".ServiceInsight"), "{type_url}");
+    assert!(String::from_utf8_lossy(&spec).contains("payments"));
+
+    let words = ["delete", "externalservice", "bank"];
+    site.torii(&words, "").await.unwrap();
+    let gone = zone.next_of("ServiceInsight").await;
+    assert_eq!(gone.removed_resources, [insight.name.as_str()]);
+}
+
 /// Checks a response for all that a Kuma zone demands, or it drops the connection for ever (kds §1.5, §4.6, §11.1).
 fn acceptable(answer: &DeltaDiscoveryResponse) {
     assert_eq!(answer.control_plane.as_ref().unwrap().identifier, "global");
@@ -208,17 +266,13 @@ fn acceptable(answer: &DeltaDiscoveryResponse) {
     );
     let mut names = Vec::new();
     for resource in &answer.resources {
-        let any = resource.resource.as_ref().unwrap();
-        assert_eq!(any.type_url, WRAPPER);
-        let body = KumaResource::decode(any.value.as_slice()).unwrap();
-        let meta = body.meta.unwrap();
+        let (meta, type_url, _) = opened(resource);
         assert_eq!(
             meta.labels.get("kuma.io/origin").map(String::as_str),
             Some("global")
         );
         assert!(meta.version.is_empty());
         let json = answer.type_url == "MeshTimeout";
-        let type_url = body.spec.unwrap().type_url;
         assert_eq!(type_url.is_empty(), json);
         assert!(json || type_url.starts_with("type.googleapis.com/kuma."));
         names.push(meta.name);
