@@ -1,34 +1,12 @@
 //! A real Envoy, started from the bootstrap that a kuma-dp 2.13.9 gets: state of the world, not delta.
 
-use std::path::Path;
-use std::process::Stdio;
-
-use serde_json::Value;
-use tokio::process::{Child, Command};
 use torii_cli::playground::{Site, route_with_header, wait_until};
 
-use super::{PROXY, RECORDING, ZONE, fetch, site, token};
+use super::{PROXY, RECORDING, ZONE, fetch, sidecar, site, start, token};
 use crate::backends::says;
 use crate::https::operator;
 use crate::recorded::lines;
 use crate::{DEADLINE, with_envoy};
-
-/// Starts an Envoy as kuma-dp does. It ends when this is dropped.
-fn start(envoy: &Path, site: &Site, document: &Value) -> Child {
-    let file = site.layout().file("bootstrap.yaml");
-    std::fs::write(&file, document.to_string()).unwrap();
-    let log = std::fs::File::create(site.layout().log("envoy")).unwrap();
-    Command::new(envoy)
-        .args(["--disable-hot-restart", "--concurrency", "1"])
-        .args(["--log-level", "info", "--config-path"])
-        .arg(&file)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(log)
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap()
-}
 
 /// Waits until the gateway's answers have this header.
 async fn served(site: &Site, value: &str) {
@@ -60,7 +38,7 @@ async fn an_envoy_started_as_by_kuma_dp_serves_and_follows_route_changes() {
     let token = token(&site).await;
     let (_, document) = fetch(&recording, &site, &token).await;
     assert_eq!(document["dynamicResources"]["adsConfig"]["apiType"], "GRPC");
-    let mut running = start(&envoy, &site, &document);
+    let mut running = start(&envoy, &site, PROXY, &document);
     served(&site, "").await;
 
     // The Dataplane that came with the stream is the zone's, and with its labels the global's.
@@ -94,5 +72,7 @@ async fn an_envoy_started_as_by_kuma_dp_serves_and_follows_route_changes() {
     served(&site, "two").await;
     assert!(running.try_wait().unwrap().is_none(), "Envoy has ended");
     running.kill().await.unwrap();
+
+    sidecar::probes_and_answers_for_names(&envoy, &site, &recording).await;
     site.stop().await;
 }

@@ -3,10 +3,15 @@
 mod bootstrap;
 mod gateway;
 mod replay;
+mod sidecar;
+
+use std::path::Path;
+use std::process::Stdio;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
+use tokio::process::{Child, Command};
 use torii_cli::playground::{Site, gateway as mesh_gateway, route};
 
 use crate::https::Https;
@@ -88,11 +93,16 @@ fn request(recording: &[Value], site: &Site, token: &str) -> Value {
 
 /// Asks for a bootstrap as kuma-dp does, and gives the answer and the document in it.
 async fn fetch(recording: &[Value], site: &Site, token: &str) -> (Value, Value) {
+    fetch_with(recording, site, &request(recording, site, token)).await
+}
+
+/// The same with another request.
+async fn fetch_with(recording: &[Value], site: &Site, request: &Value) -> (Value, Value) {
     let recorded = exchange(recording);
     let headers: Vec<(&str, &str)> = ["Accept", "Accept-Encoding", "Content-Type", "User-Agent"]
         .map(|name| (name, recorded["request_headers"][name][0].as_str().unwrap()))
         .into();
-    let body = serde_json::to_string_pretty(&request(recording, site, token)).unwrap();
+    let body = serde_json::to_string_pretty(request).unwrap();
     let answer = zone(site)
         .send("POST", "/bootstrap", &headers, Some(&body))
         .await;
@@ -103,4 +113,21 @@ async fn fetch(recording: &[Value], site: &Site, token: &str) -> (Value, Value) 
     let document = STANDARD.decode(text(&answer, "bootstrap")).unwrap();
     let document = serde_saphyr::from_str(std::str::from_utf8(&document).unwrap()).unwrap();
     (answer, document)
+}
+
+/// Starts an Envoy as kuma-dp does. It ends when this is dropped.
+fn start(envoy: &Path, site: &Site, name: &str, document: &Value) -> Child {
+    let file = site.layout().file(&format!("{name}.yaml"));
+    std::fs::write(&file, document.to_string()).unwrap();
+    let log = std::fs::File::create(site.layout().log(name)).unwrap();
+    Command::new(envoy)
+        .args(["--disable-hot-restart", "--concurrency", "1"])
+        .args(["--log-level", "info", "--config-path"])
+        .arg(&file)
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(log)
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap()
 }
