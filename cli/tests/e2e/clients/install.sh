@@ -11,11 +11,9 @@ for program in chromium nginx; do
 done
 if [ -n "$missing" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
     echo "installing$missing"
-    # The run level keeps nginx from being started as a service.
     # Several words.
     # shellcheck disable=SC2086
-    { apt-get update && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $missing; } \
-        >/dev/null 2>&1 || echo "cannot install$missing" >&2
+    ../../../../.ci/install $missing >/dev/null 2>&1 || echo "cannot install$missing" >&2
 fi
 
 if ! cmp -s requirements.txt "$clients/requirements.txt"; then
