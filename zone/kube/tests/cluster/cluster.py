@@ -37,7 +37,8 @@ class Clusters:
         self.folder.chmod(0o755)
         self.images = self.folder / "programs"
         self.images.mkdir()
-        for program in (torii / "torii", torii / "torii-kube", real_envoy(top), *top.glob("zone/kube/tests/cluster/images/*")):
+        of_suite = self.programs / "echo-basic", self.programs / "coredns"
+        for program in (torii / "torii", torii / "torii-kube", real_envoy(top), *of_suite, *top.glob("zone/kube/tests/cluster/images/*")):
             shutil.copy(program, self.images / program.name)
         self.running = []
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)

@@ -10,6 +10,7 @@ import time
 import urllib.error
 import urllib.request
 
+from logs import Log
 from place import host
 
 ROOT = pathlib.Path(__file__).with_name("root.sh")
@@ -26,7 +27,7 @@ class Container:
         self.is_init = spec in pod.spec.get("initContainers", [])
         self.volumes = [f"{volumes[mount['name']]}{'/' + mount['subPath'] if 'subPath' in mount else ''}={mount['mountPath']}"
                         for mount in spec.get("volumeMounts", [])]
-        self.log = pod.folder / f"{self.name}.log"
+        self.log = Log(pod.folder / f"{self.name}.log")
         self.root = pod.folder / f"{self.name}.root"
         self.root.mkdir()
         self.process, self.restarts, self.ending = None, 0, threading.Event()
@@ -38,7 +39,8 @@ class Container:
     def live(self):
         while not self.ending.is_set():
             self.process = subprocess.Popen(
-                self.command((self.spec.get("command") or [self.image()]) + self.spec.get("args", [])), stdout=open(self.log, "ab"), stderr=subprocess.STDOUT, env=self.variables(), start_new_session=True)
+                self.command((self.spec.get("command") or [self.image()]) + self.spec.get("args", [])), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=self.variables(), start_new_session=True)
+            self.log.follow(self.process.stdout)
             asking = threading.Thread(target=self.probe, args=(self.process,), daemon=True)
             asking.start()
             self.process.wait()

@@ -1,11 +1,39 @@
-"""What `kubectl logs` asks a node for."""
+"""What containers say, and what `kubectl logs` asks a node for."""
 
+import datetime
 import http.server
 import ssl
 import threading
+import time
 import urllib.parse
 
 from place import Server
+
+
+class Log:
+    """The lines of a container, each with the time at which it came. The file is for people, when a scene has failed."""
+
+    def __init__(self, file):
+        self.file, self.lines = file, []
+
+    def follow(self, output):
+        threading.Thread(target=self.take, args=(output, open(self.file, "ab", buffering=0)), daemon=True).start()
+
+    def take(self, output, file):
+        with output, file:
+            for line in output:
+                self.lines.append((time.time(), line))
+                file.write(line)
+
+    def asked(self, query):
+        """The lines that a request of the API server wants."""
+        since = 0
+        if "sinceTime" in query:
+            since = datetime.datetime.strptime(query["sinceTime"], "%Y-%m-%dT%H:%M:%S%z").timestamp()
+        if "sinceSeconds" in query:
+            since = time.time() - int(query["sinceSeconds"])
+        lines = [line for at, line in self.lines if at >= since]
+        return lines[max(0, len(lines) - int(query.get("tailLines", len(lines)))):]
 
 
 class LogServer:
@@ -15,15 +43,11 @@ class LogServer:
         class Answer(http.server.BaseHTTPRequestHandler):
             def do_GET(self):
                 url = urllib.parse.urlsplit(self.path)
-                query = urllib.parse.parse_qs(url.query)
                 try:
                     _, what, namespace, pod, container = url.path.split("/")
-                    log = node.pod(namespace, pod).folder / f"{container}.log"
-                    lines = log.read_bytes().splitlines(keepends=True)
-                except (LookupError, ValueError, OSError) as error:
+                    lines = node.pod(namespace, pod).container(container).log.asked(dict(urllib.parse.parse_qsl(url.query)))
+                except (LookupError, StopIteration, ValueError) as error:
                     return self.send_error(404, str(error))
-                if "tailLines" in query:
-                    lines = lines[-int(query["tailLines"][0]):]
                 self.send_response(200)
                 self.send_header("Content-Type", "text/plain")
                 self.end_headers()

@@ -1,6 +1,6 @@
 """A node of a Kubernetes cluster that runs pods as processes, for tests. No images: whatever a container's is called, it has this
-machine's programs, and `torii`, `torii-kube` and `envoy`. Without a command it runs the program that is called as its image. It also
-binds pods to itself, and gives Services their addresses."""
+machine's programs, and `torii`, `torii-kube`, `envoy`, `echo-basic` and `coredns`. Without a command it runs the program that is called as
+its image. It also binds pods to itself, and gives Services their addresses."""
 
 import itertools
 import threading

@@ -6,7 +6,13 @@ root=$1 programs=$2 names=$3 readonly=$4 user=$5 group=$6 capabilities=$7
 shift 7
 mount --make-rprivate /
 mount -t tmpfs -o mode=755 tmpfs "$root"
-for folder in usr etc proc sys dev; do
+shared='usr proc sys dev'
+case $* in
+# A volume needs a folder to be mounted on, which must not be made in the machine's own /etc.
+*=/etc/*) cp -a /etc "$root/etc" ;;
+*) shared="$shared etc" ;;
+esac
+for folder in $shared; do
     mkdir "$root/$folder"
     mount --rbind "/$folder" "$root/$folder"
 done

@@ -60,7 +60,7 @@ class Services:
                 continue
             names[name] = spec["clusterIPs"]
             addresses = spec["clusterIPs"] + (self.balance(service) if spec["type"] == "LoadBalancer" else [])
-            leads += [(addresses, port["port"], ready.get((*whose, port.get("name", "")), [])) for port in spec["ports"]]
+            leads += [(addresses, port["protocol"].lower(), port["port"], ready.get((*whose, port.get("name", "")), [])) for port in spec["ports"]]
         self.names.known = names
         for one in self.families:
             rules = self.written(one, leads)
@@ -71,12 +71,12 @@ class Services:
     def written(self, place, leads):
         """The rules for addresses of one sort: where each leads, and those that lead nowhere."""
         rules, silent, sort = [], [], family(place.here)
-        for addresses, port, places in leads:
+        for addresses, protocol, port, places in leads:
             places = sorted(one for one in places if family(one[0]) == sort)
             for address in (one for one in addresses if family(one) == sort):
-                to = f"    {place.family} daddr {address} tcp dport {port}"
+                to = f"    {place.family} daddr {address} {protocol} dport {port}"
                 if not places:
-                    silent.append(f"{to} reject with tcp reset")
+                    silent.append(f"{to} reject with tcp reset" if protocol == "tcp" else f"{to} reject")
                 # One of those that are left, each as likely. Not by a map: while that is replaced, a packet may find nothing in it.
                 for left, (ip, number) in zip(range(len(places), 0, -1), places):
                     chance = f"numgen random mod {left} 0 " if left > 1 else ""
