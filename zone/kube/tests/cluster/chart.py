@@ -28,8 +28,8 @@ def torii(cluster, words, container="global", pod="torii-control-plane-0"):
     return cluster.node.pod(SYSTEM, pod).container(container).run(["torii", *words.split()])
 
 
-def install_standalone(cluster):
-    install(cluster, "mode=standalone")
+def install_standalone(cluster, chart=None):
+    install(cluster, "mode=standalone", chart=chart)
     cluster.until("the control plane is ready", lambda: is_ready(cluster, "torii-control-plane-0"))
     # The definitions and the webhook are there a moment later.
     cluster.until("kubectl apply is taken", lambda: cluster.kubectl("apply -f -", OBJECTS, check=False).returncode == 0)
