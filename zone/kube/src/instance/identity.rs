@@ -12,6 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::deployment::managed;
 use super::spec::GatewayInstance;
 use super::wish::Live;
+use crate::plane::ProxyKey;
 use crate::proxy::{CA, TOKEN};
 
 /// Validity of a token; a new one is made after half of that.
@@ -30,6 +31,8 @@ pub(crate) struct ProxyIdentityMark {
     pub(crate) authority: String,
     /// Expiry of the token.
     pub(crate) until: Timestamp,
+    /// The zone's newest key before the token was asked for, if one was known.
+    pub(crate) key: Option<ProxyKey>,
 }
 
 impl ProxyIdentityMark {
@@ -51,8 +54,7 @@ impl ProxyIdentityMark {
                 && now
                     .saturating_add(LIFE / 2)
                     .is_ok_and(|soon| soon < known.until)
-                && (known.until.saturating_sub(LIFE))
-                    .is_ok_and(|made| live.keys.have_signed(mesh, made))
+                && live.keys.still_sign_with(mesh, known.key)
         });
         match good {
             Some(known) => (known, false),
@@ -64,6 +66,7 @@ impl ProxyIdentityMark {
                     authority: authority.to_owned(),
                     // As it is written: without fractions.
                     until: Timestamp::from_second(until.as_second()).unwrap_or(until),
+                    key: live.keys.newest(mesh),
                 };
                 (new, true)
             }
@@ -77,6 +80,7 @@ impl ProxyIdentityMark {
             service: words.next()?.to_owned(),
             authority: words.next()?.to_owned(),
             until: words.next()?.parse().ok()?,
+            key: words.next().and_then(ProxyKey::read),
         })
     }
 }
@@ -89,8 +93,10 @@ impl fmt::Display for ProxyIdentityMark {
             service,
             authority,
             until,
+            key,
         } = self;
-        write!(f, "{mesh} {service} {authority} {until}")
+        write!(f, "{mesh} {service} {authority} {until}")?;
+        key.map_or(Ok(()), |key| write!(f, " {key}"))
     }
 }
 

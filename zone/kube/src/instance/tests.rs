@@ -428,22 +428,19 @@ fn a_token_is_renewed_at_half_its_time_and_when_it_is_for_something_else() {
     assert!(later(0, &moved, &plain()).token.is_some());
     let renamed = instance(json!({ "tags": { "kuma.io/service": "other" } }), json!({}));
     assert!(later(0, &settings(), &renamed).token.is_some());
-    // The zone has a new key, and somebody will delete the old one.
-    let signed_since = |created: &str| {
-        let name = "dataplane-token-signing-key-default-1000001";
-        let key = json!({ "mesh": "default", "name": name, "creationTime": created });
+}
+
+#[test]
+fn a_token_is_renewed_when_the_zone_has_a_new_key_in_the_very_second_of_it() {
+    let with_key = |serial: u64, live: Live| {
+        let name = format!("dataplane-token-signing-key-default-{serial}");
+        let key = json!({ "mesh": "default", "name": name, "creationTime": now() });
         let keys = ProxyKeys::among(&[key]);
-        wished(
-            &plain(),
-            &Live {
-                keys,
-                ..live.clone()
-            },
-        )
-        .token
+        wished(&plain(), &Live { keys, ..live })
     };
-    assert!(signed_since("2026-12-20T12:00:00.5Z").is_none());
-    assert!(signed_since("2026-12-20T12:00:01Z").is_some());
+    let live = applied(&with_key(1_000_000, Live::default()), json!({}));
+    assert!(with_key(1_000_000, live.clone()).token.is_none());
+    assert!(with_key(1_000_001, live).token.is_some());
 }
 
 #[test]

@@ -1,10 +1,11 @@
 //! Keys with which a zone signs the tokens of its proxies: who has a token of an older one needs another before that key is deleted.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use torii_auth::Family;
 use torii_auth::keys::Role;
@@ -14,22 +15,58 @@ use torii_runtime::Backoff;
 
 use super::{Plane, PlaneError};
 
-/// Ages of the newest keys, by mesh. Cheap to clone.
+/// Time by which a key may come into force later than it says that it was made: it has to be stored, and clocks differ.
+const SLACK: SignedDuration = SignedDuration::from_mins(1);
+
+/// One key. Its serial alone would not tell it from that of a mesh that had the same name before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ProxyKey {
+    serial: u64,
+    created: Timestamp,
+}
+
+impl ProxyKey {
+    /// Reads what [`Display`](fmt::Display) writes.
+    pub(crate) fn read(word: &str) -> Option<Self> {
+        let (serial, created) = word.split_once('@')?;
+        Some(Self {
+            serial: serial.parse().ok()?,
+            created: created.parse().ok()?,
+        })
+    }
+}
+
+impl fmt::Display for ProxyKey {
+    /// Writes one word.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}@{}", self.serial, self.created)
+    }
+}
+
+/// The newest keys, by mesh. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ProxyKeys(Option<Arc<BTreeMap<String, Timestamp>>>);
+pub(crate) struct ProxyKeys(Option<Arc<BTreeMap<String, ProxyKey>>>);
 
 impl ProxyKeys {
-    /// Whether a token of this mesh that was made then is signed with the newest key. While nobody knows the keys it is.
-    pub(crate) fn have_signed(&self, mesh: &str, made: Timestamp) -> bool {
-        let is_younger = |key: &Timestamp| made.as_second() >= key.as_second();
-        self.0
-            .as_ref()
-            .is_none_or(|keys| keys.get(mesh).is_some_and(is_younger))
+    /// The newest key of a mesh. A token that is asked for afterwards is of this one, or of one that is told later: no clock is needed for that.
+    pub(crate) fn newest(&self, mesh: &str) -> Option<ProxyKey> {
+        self.0.as_ref()?.get(mesh).copied()
+    }
+
+    /// Whether a token is signed with the newest key, if `key` was the newest before it was asked for. While nobody knows the keys it is.
+    pub(crate) fn still_sign_with(&self, mesh: &str, key: Option<ProxyKey>) -> bool {
+        self.0.is_none() || self.newest(mesh) == key
+    }
+
+    /// The same of a token of which one only knows that it was made after some time. In doubt it is not: another token costs little.
+    pub(crate) fn have_signed_since(&self, mesh: &str, time: Timestamp) -> bool {
+        let is_older = |key: ProxyKey| time.duration_since(key.created) > SLACK;
+        self.0.is_none() || self.newest(mesh).is_some_and(is_older)
     }
 
     /// From the zone's Secrets. PURE.
     pub(crate) fn among(secrets: &[Value]) -> Self {
-        let mut newest: BTreeMap<String, (u64, Timestamp)> = BTreeMap::new();
+        let mut newest: BTreeMap<String, ProxyKey> = BTreeMap::new();
         for secret in secrets {
             let text = |field: &str| secret[field].as_str().unwrap_or_default();
             let key = ResourceKey::of::<Secret>(text("mesh"), text("name"));
@@ -38,11 +75,11 @@ impl ProxyKeys {
             else {
                 continue;
             };
-            let known = newest.entry(mesh).or_insert((serial, created));
-            *known = (*known).max((serial, created));
+            let key = ProxyKey { serial, created };
+            let known = newest.entry(mesh).or_insert(key);
+            *known = key.max(*known);
         }
-        let ages = newest.into_iter().map(|(mesh, (_, since))| (mesh, since));
-        Self(Some(Arc::new(ages.collect())))
+        Self(Some(Arc::new(newest)))
     }
 }
 
@@ -103,11 +140,19 @@ mod tests {
             key("dataplane-token-signing-public-key-shop-1", 20),
             key("site", 20),
         ]);
-        assert!(keys.have_signed("shop", at(9)) && !keys.have_signed("shop", at(8)));
-        assert!(!keys.have_signed("other", at(9)), "its keys are gone");
+        assert!(keys.have_signed_since("shop", at(10)));
+        assert!(!keys.have_signed_since("shop", at(9)), "a moment before");
         assert!(
-            ProxyKeys::default().have_signed("other", at(9)),
-            "nobody has told yet"
+            !keys.have_signed_since("other", at(10)),
+            "its keys are gone"
         );
+
+        let new = ProxyKey::read("1000001@2026-12-09T12:00:00.7Z");
+        assert!(new.is_some() && keys.still_sign_with("shop", new));
+        let old = ProxyKey::read("1000000@2026-12-05T12:00:00.7Z");
+        assert!(!keys.still_sign_with("shop", old) && !keys.still_sign_with("other", old));
+
+        let untold = ProxyKeys::default();
+        assert!(untold.have_signed_since("shop", at(9)) && untold.still_sign_with("shop", old));
     }
 }

@@ -22,7 +22,7 @@ use crate::api::ObjectLines;
 use crate::http::{HttpsPeer, PeerError};
 
 pub(crate) use context::ReachedPlane;
-pub(crate) use keys::ProxyKeys;
+pub(crate) use keys::{ProxyKey, ProxyKeys};
 pub(crate) use problem::PlaneProblem;
 
 /// Resources of a page.

@@ -10,10 +10,19 @@ use serde_json::{Value, json};
 use super::seen::SeenPod;
 use crate::api::MANAGER;
 use crate::injection::{SECRET_ANNOTATION, SECRET_PREFIX};
+use crate::plane::{ProxyKey, ProxyKeys};
 use crate::proxy::{CA, TOKEN};
 
 /// Validity of a token; a new one is made after half of that.
 pub(super) const LIFE: Duration = Duration::from_secs(30 * 24 * 3600);
+
+/// A token that a pod has got since we have started.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct GivenToken {
+    pub(super) made: Timestamp,
+    /// The zone's newest key before it was asked for, if one was known.
+    pub(super) key: Option<ProxyKey>,
+}
 
 impl SeenPod {
     /// The Secret that it waits for.
@@ -23,16 +32,15 @@ impl SeenPod {
         name.starts_with(SECRET_PREFIX).then_some(name.as_str())
     }
 
-    /// Whether it needs a token now. `made`: when it got its last one, if that was since we have started. `is_good` says whether the zone still knows
-    /// one that was made then.
+    /// Whether it needs a token now. `given`: its last one. One of an older key than the newest of its mesh is replaced.
     ///
     /// A pod with an address has had one when it was created: before that nothing of it runs. What came after that nobody has
     /// to read from Secrets: a pod that is old enough gets a new one.
     pub(super) fn needs_token(
         &self,
-        made: Option<Timestamp>,
+        given: Option<GivenToken>,
         now: Timestamp,
-        is_good: impl FnOnce(Timestamp) -> bool,
+        (keys, mesh): (&ProxyKeys, &str),
     ) -> bool {
         if self.secret().is_none() || self.is_leaving() || self.has_ended() {
             return false;
@@ -41,11 +49,13 @@ impl SeenPod {
         let created: Option<Timestamp> = created.and_then(|time| time.parse().ok());
         let has_begun = !self.status.pod_ip.is_empty();
         // An older one was for another pod of its name, as those of StatefulSets have: nobody may have seen that one go.
-        let made = made.filter(|made| created.is_none_or(|created| *made >= created));
-        let since = made.or_else(|| created.filter(|_| has_begun));
-        since.is_none_or(|since| {
-            now.duration_since(since).unsigned_abs() > LIFE / 2 || !is_good(since)
-        })
+        let given = given.filter(|given| created.is_none_or(|created| given.made >= created));
+        let (since, is_good) = match (given, created.filter(|_| has_begun)) {
+            (Some(given), _) => (given.made, keys.still_sign_with(mesh, given.key)),
+            (None, Some(created)) => (created, keys.have_signed_since(mesh, created)),
+            (None, None) => return true,
+        };
+        !is_good || now.duration_since(since).unsigned_abs() > LIFE / 2
     }
 
     /// The Secret, owned by the pod.
@@ -76,7 +86,10 @@ mod tests {
             serde_json::from_value(json!({ "metadata": meta, "status": { "podIP": ip } })).unwrap()
         };
         let at = |day: u8| format!("2026-12-{day:02}T12:00:00Z").parse().unwrap();
-        let needs = |pod: &SeenPod, made, now| pod.needs_token(made, now, |_| true);
+        let needs = |pod: &SeenPod, made: Option<Timestamp>, now| {
+            let given = made.map(|made| GivenToken { made, key: None });
+            pod.needs_token(given, now, (&ProxyKeys::default(), "shop"))
+        };
         let new = pod("torii-proxy-7f", "");
         assert!(needs(&new, None, at(1)));
         assert!(!needs(&new, Some(at(1)), at(1)));
@@ -88,8 +101,16 @@ mod tests {
         assert!(!needs(&running, Some(at(17)), at(20)));
         assert!(!needs(&pod("admin-password", ""), None, at(1)));
         // The zone signs with another key since the fifth.
-        let is_good = |made: Timestamp| made >= at(5);
-        assert!(running.needs_token(None, at(6), is_good));
-        assert!(!running.needs_token(Some(at(5)), at(6), is_good));
+        let name = "dataplane-token-signing-key-shop-1000001";
+        let keys =
+            ProxyKeys::among(&[json!({ "mesh": "shop", "name": name, "creationTime": at(5) })]);
+        let given = |key| Some(GivenToken { made: at(5), key });
+        let needs = |given| running.needs_token(given, at(6), (&keys, "shop"));
+        assert!(needs(None));
+        assert!(
+            needs(given(None)),
+            "it was asked for before the key was told"
+        );
+        assert!(!needs(given(keys.newest("shop"))));
     }
 }

@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::Value;
 use tokio::time::Instant;
 use torii_runtime::clock;
 
-use super::identity::LIFE;
+use super::identity::{GivenToken, LIFE};
 use super::keeper::{AT_ONCE, PodKeeping, ROUND, subject};
 use super::known::{Id, Known};
 use super::seen::SeenPod;
@@ -25,9 +24,9 @@ const LATER: Duration = Duration::from_secs(120);
 /// All of them.
 #[derive(Default)]
 pub(super) struct Proofs {
-    /// Pods that may need a token, and when they got their last one.
+    /// Pods that may need a token, and the last one that each has got.
     unproven: BTreeSet<Id>,
-    proven: BTreeMap<Id, Timestamp>,
+    proven: BTreeMap<Id, GivenToken>,
     /// Pods that got none. They are looked at again after all others, who must not wait for them.
     denied: BTreeMap<Id, Denial>,
     keys: ProxyKeys,
@@ -97,30 +96,28 @@ impl Proofs {
         while needy.len() < ROUND
             && let Some(id) = self.unproven.pop_first()
         {
-            let made = self.proven.get(&id).copied();
+            let given = self.proven.get(&id).copied();
             let pod = known.pod(&id).map(|pod| (pod, known.mesh(pod)));
-            let needs = |(pod, mesh): &(&SeenPod, &str)| {
-                let is_good = |made| self.keys.have_signed(mesh, made);
-                pod.needs_token(made, today, is_good)
-            };
+            let needs =
+                |(pod, mesh): &(&SeenPod, &str)| pod.needs_token(given, today, (&self.keys, mesh));
             match pod.filter(needs) {
-                Some((pod, mesh)) => needy.push((id, pod, mesh)),
+                Some((pod, mesh)) => needy.push((id, pod, mesh, self.keys.newest(mesh))),
                 None => {
                     self.denied.remove(&id);
                 }
             }
         }
-        let proven = needy.into_iter().map(|(id, pod, mesh)| async move {
+        let proven = needy.into_iter().map(|(id, pod, mesh, key)| async move {
             let made = prove(pods, pod, mesh).await;
-            (id, made.map_err(|reason| (subject(pod), reason)))
+            (id, key, made.map_err(|reason| (subject(pod), reason)))
         });
         let mut proven = futures::stream::iter(proven).buffer_unordered(AT_ONCE);
-        while let Some((id, made)) = proven.next().await {
+        while let Some((id, key, made)) = proven.next().await {
             let (about, reason) = match made {
                 Ok(()) => {
                     self.denied.remove(&id);
-                    // Not before the token: the zone may have made its first key for it.
-                    self.proven.insert(id, clock::now());
+                    let made = clock::now();
+                    self.proven.insert(id, GivenToken { made, key });
                     continue;
                 }
                 Err(denied) => denied,

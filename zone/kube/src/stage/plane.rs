@@ -19,6 +19,8 @@ pub(super) struct PlayedPlane {
     told: Arc<Mutex<Vec<String>>>,
     news: watch::Sender<usize>,
     gateways: Value,
+    /// Serial of the key that signs tokens in the mesh `keyed`.
+    key: watch::Sender<u64>,
 }
 
 impl PlayedPlane {
@@ -27,6 +29,7 @@ impl PlayedPlane {
             told: Arc::default(),
             news: watch::Sender::new(0),
             gateways,
+            key: watch::Sender::new(1),
         };
         let router = Router::new().fallback(answer).with_state(plane.clone());
         (plane, Plane::new(super::open(router).await))
@@ -42,6 +45,11 @@ impl PlayedPlane {
 
     pub(super) fn was_told(&self, line: &str) -> bool {
         self.told.lock().unwrap().iter().any(|told| told == line)
+    }
+
+    /// Signs with the next key from now on. All keys say that they were made long ago: no clock tells their tokens apart.
+    pub(super) fn rotate(&self) {
+        self.key.send_modify(|serial| *serial += 1);
     }
 
     fn tell(&self, line: String) {
@@ -68,12 +76,32 @@ async fn answer(
             json!({ "items": [{ "type": "ZoneEgress", "name": "before", "labels": labels }] })
         }
         (Method::GET, "/torii/status") => json!({ "role": "zone", "name": "east", "zones": zones }),
-        // Nothing changes there by itself.
+        // The serial is the revision of Secrets.
+        (Method::GET, "/secrets") => {
+            let serial = *plane.key.borrow();
+            let name = format!("dataplane-token-signing-key-keyed-{serial}");
+            let key =
+                json!({ "mesh": "keyed", "name": name, "creationTime": "2020-01-01T00:00:00Z" });
+            return (
+                [("x-torii-revision", serial)],
+                Json(json!({ "items": [key] })),
+            )
+                .into_response();
+        }
+        (Method::GET, "/torii/watch") if uri.query() == Some("after=1&kind=Secret") => {
+            let mut key = plane.key.subscribe();
+            key.wait_for(|serial| *serial > 1).await.unwrap();
+            return "{\"revision\": 2, \"resync\": true, \"changes\": []}\n".into_response();
+        }
+        // Nothing else changes there by itself.
         (Method::GET, "/torii/watch") => std::future::pending().await,
         (Method::GET, "/meshgateways") => json!({ "items": plane.gateways }),
         (Method::GET, _) => json!({ "items": [] }),
         (Method::POST, "/tokens/dataplane") if body["mesh"] == "missing" => {
             return StatusCode::NOT_FOUND.into_response();
+        }
+        (Method::POST, "/tokens/dataplane") if body["mesh"] == "keyed" => {
+            return format!("key.{}.cc", *plane.key.borrow()).into_response();
         }
         (Method::POST, "/tokens/dataplane") => return "aa.bb.cc".into_response(),
         (Method::PUT, "/torii/resources") => {

@@ -1,5 +1,7 @@
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 use torii_resource::Kind as _;
 use torii_resource::kinds::Secret;
@@ -374,5 +376,33 @@ async fn pods_that_get_no_token_keep_no_other_waiting() {
     tokio::select! {
         () = kept => panic!("the loop has ended"),
         _ = cluster.until(secret, |secret| secret["data"]["token"].is_string()) => {}
+    }
+}
+
+#[tokio::test]
+async fn a_pod_gets_a_token_of_the_new_key_however_new_its_last_one_is() {
+    let (cluster, api) = PlayedCluster::open().await;
+    let (plane, zone) = PlayedPlane::open(json!([])).await;
+    let annotations = json!({
+        "kuma.io/sidecar-injected": "true",
+        "kuma.io/mesh": "keyed",
+        "torii.io/proxy-secret": "torii-proxy-a",
+    });
+    let metadata = json!({ "name": "a", "namespace": "sales", "annotations": annotations });
+    cluster.put("pods", json!({ "metadata": metadata }));
+    let has = |token: &'static str| {
+        let secret = ("secrets", "sales", "torii-proxy-a");
+        cluster.until(secret, move |secret| {
+            secret["data"]["token"] == BASE64.encode(token)
+        })
+    };
+    let scene = async {
+        has("key.1.cc").await;
+        plane.rotate();
+        has("key.2.cc").await;
+    };
+    tokio::select! {
+        () = keep_pods(api, zone) => panic!("the loop has ended"),
+        told = tokio::time::timeout(Duration::from_secs(60), scene) => told.unwrap(),
     }
 }
