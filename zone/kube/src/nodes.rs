@@ -21,7 +21,7 @@ const UNTIL: &str = "torii.io/until";
 const LIFE: Duration = Duration::from_secs(24 * 3600);
 /// Intervals at which the global's members are looked at: while somebody is missing, and else.
 const SOON: Duration = Duration::from_secs(5);
-const LATER: Duration = Duration::from_secs(60);
+const LATER: Duration = Duration::from_secs(20);
 /// Name among the members of the first node, which began alone: nobody has invited it.
 const FIRST: &str = "global-1";
 /// A node that was away for so long may have lost its data. One that has them does not need the invitation.
@@ -117,7 +117,7 @@ async fn invite_missing(
         data[node] = "".into();
     }
     let now = clock::now();
-    let node = uninvited(&roll.nodes, belongs, &until, now).cloned();
+    let node = uninvited(&roll.nodes, (belongs, is_member), &until, now).cloned();
     if let Some(node) = &node {
         let services = Collection::of::<Service>(Some(namespace));
         let service: Option<Value> =
@@ -155,17 +155,22 @@ async fn invite_missing(
     written.map(|_| false).map_err(|error| error.to_string())
 }
 
-/// Returns the node to invite: the first that does not belong to the global, if it has no invitation that is still good. One after the other:
-/// of two that join at the same time one may be lost.
+/// Returns the node to invite, of those that do not belong to the global and have no invitation that is still good.
+///
+/// Members that are away wait for nobody, and nobody for them: they may be down for days, and never need their invitations. New nodes come one after the
+/// other: of two that join at the same time one may be lost.
 fn uninvited<'a>(
     nodes: &'a [String],
-    belongs: impl Fn(&str) -> bool,
+    (belongs, is_member): (impl Fn(&str) -> bool, impl Fn(&str) -> bool),
     until: &BTreeMap<String, Timestamp>,
     now: Timestamp,
 ) -> Option<&'a String> {
-    let next = nodes.iter().find(|node| !belongs(node))?;
-    let until = until.get(next);
-    until.is_none_or(|until| *until <= now).then_some(next)
+    let away = nodes
+        .iter()
+        .filter(|node| is_member(node) && !belongs(node));
+    let new = nodes.iter().find(|node| !is_member(node));
+    away.chain(new)
+        .find(|node| until.get(*node).is_none_or(|until| *until <= now))
 }
 
 fn invitations(secret: &Value) -> BTreeMap<String, Timestamp> {
@@ -191,12 +196,30 @@ mod tests {
         let now = "2026-12-21T00:00:00Z".parse().unwrap();
         let next = |voters: &[&str]| {
             let belongs = |node: &str| voters.contains(&node);
-            uninvited(&nodes, belongs, &until, now).map(String::as_str)
+            uninvited(&nodes, (belongs, belongs), &until, now).map(String::as_str)
         };
         assert_eq!(next(&[]), Some("a"));
         assert_eq!(next(&["a"]), None, "b has an invitation");
         assert_eq!(next(&["a", "b"]), Some("c"), "that of c has ended");
         assert_eq!(next(&["a", "b", "c"]), None);
+    }
+
+    #[test]
+    fn a_member_that_is_away_keeps_no_other_from_being_invited() {
+        let nodes = ["a", "b", "c", "d", "e"].map(str::to_owned);
+        let next = |members: &str, away: &str, invited: &str| {
+            let until = invited.chars().map(|node| (node.into(), Timestamp::MAX));
+            let is_member = |node: &str| members.contains(node);
+            let belongs = |node: &str| is_member(node) && !away.contains(node);
+            let now = Timestamp::UNIX_EPOCH;
+            uninvited(&nodes, (belongs, is_member), &until.collect(), now).map(String::as_str)
+        };
+        assert_eq!(next("abcde", "ab", ""), Some("a"));
+        assert_eq!(next("abcde", "ab", "a"), Some("b"), "two of five are lost");
+        assert_eq!(next("abcde", "ab", "ab"), None);
+        assert_eq!(next("abc", "b", "b"), Some("d"), "three are to become five");
+        assert_eq!(next("abc", "b", "bd"), None, "e comes after d");
+        assert_eq!(next("acde", "c", "b"), Some("c"), "b does not come");
     }
 
     #[test]

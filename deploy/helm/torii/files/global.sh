@@ -9,17 +9,14 @@ address() {
 set -- --address "$(address "$POD_NAME")" --listen-address "$EVERYWHERE" --diagnostics-address "$EVERYWHERE" --san "$SAN,$POD_NAME"
 data=$HOME/.local/share/torii/global
 if [ ! -e "$data/node/cluster.yaml" ]; then
-    if [ "$POD_NAME" != "$first" ]; then
-        from=$first
-    elif [ -n "$(ls /invitations)" ]; then
+    if [ "$POD_NAME" = "$first" ]; then
+        [ -n "$(ls /invitations)" ] || exec torii global run "$@"
         # A new cluster beside the old one would be the end of both.
-        from=${first%-0}-1
         echo "$POD_NAME has lost its data, and the others go on without it. They invite it again after a minute or two." \
             "If there are no others any more: delete the Secret torii-invitations, then this pod" >&2
-    else
-        exec torii global run "$@"
     fi
     until [ -s "/invitations/$POD_NAME" ]; do sleep 1; done
-    set -- "$@" --join "$(address "$from")" --token-file "/invitations/$POD_NAME"
+    # By the Service of all nodes, which leads to those that are ready: any single one may be lost too.
+    set -- "$@" --join "${first%-0}.$POD_NAMESPACE.svc" --token-file "/invitations/$POD_NAME"
 fi
 exec torii global run "$@"
