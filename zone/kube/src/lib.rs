@@ -17,6 +17,7 @@ mod lead;
 mod lease;
 mod nodes;
 mod plane;
+mod planes;
 mod pods;
 mod proxy;
 mod run;

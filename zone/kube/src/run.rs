@@ -3,14 +3,12 @@
 use std::convert::Infallible;
 use std::io;
 use std::panic::AssertUnwindSafe;
-use std::path::Path;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::Namespace;
 use serde_json::Value;
 use tokio::task::JoinSet;
-use torii_resource::Descriptor;
 use torii_runtime::{Backoff, Blocker, Readiness, ServeOptions, Shutdown, TaskRule, Tasks};
 use torii_telemetry::{LogError, Metrics, MetricsError, diagnostics};
 
@@ -24,15 +22,12 @@ use crate::instance::{self, GatewaySettings, Keeping};
 use crate::lease::Leadership;
 use crate::nodes;
 use crate::plane::ReachedPlane;
+use crate::planes::Planes;
 use crate::pods::{self, PodKeeping, PodOrigin};
 use crate::webhook::{self, Injector, Judge, Trust};
 
 /// Name of the Lease of whoever works.
 const LEASE: &str = "torii-kube";
-/// Interval at which the plane is asked whether it is there, and time without an answer after which another replica is to work,
-/// whose own may be.
-const ASKED: Duration = Duration::from_secs(5);
-const LOST: Duration = Duration::from_secs(20);
 /// Time limit for the end of the process.
 const DRAIN: Duration = Duration::from_secs(5);
 
@@ -136,78 +131,17 @@ async fn work(
             }
         };
         blocker.clear();
-        tokio::select! {
+        let reason = tokio::select! {
             never = lead(&flags, &api, (&planes, &home), authority.as_deref(), &mut leadership) => match never {},
-            () = planes.lost() => tracing::warn!("the control plane is away, or does not know us any more: another replica may work"),
+            reason = planes.lost() => reason,
+        };
+        tracing::warn!("{reason}: it is reached anew, and another replica may work");
+        // A pod that stands by has no plane, and is ready all the same; in the one that leads the zone has a probe of its own.
+        if !flags.stands_by {
+            blocker.block(reason);
         }
         leadership.release().await;
         listens = Some(authority);
-    }
-}
-
-/// The plane that takes what kubectl writes, and the zone whose gateways run here when that is another one.
-struct Planes {
-    plane: ReachedPlane,
-    zone: Option<ReachedPlane>,
-}
-
-impl Planes {
-    /// Waits for them.
-    async fn reach(flags: &KubeFlags) -> Self {
-        Self {
-            plane: reach(&flags.plane_context).await,
-            zone: match &flags.zone_context {
-                Some(context) => Some(reach(context).await),
-                None => None,
-            },
-        }
-    }
-
-    fn zone(&self) -> Option<&ReachedPlane> {
-        let is_zone = |plane: &&ReachedPlane| plane.status.role == "zone";
-        self.zone
-            .as_ref()
-            .or_else(|| Some(&self.plane).filter(is_zone))
-    }
-
-    /// The kinds that each of them takes. A global takes no Dataplanes, for one: a zone in the same pod does.
-    fn takers(&self) -> Vec<(&ReachedPlane, Vec<&'static Descriptor>)> {
-        let zone = self.zone.as_ref().map(|zone| (zone, zone.status.mode()));
-        let mode = self.plane.status.mode();
-        let is_zones = |kind: &&Descriptor| {
-            let beside = zone.as_ref().map(|(_, mode)| mode);
-            documents::taker(kind, &mode, beside) != &mode
-        };
-        let (zones, own): (Vec<_>, Vec<_>) = documents::kinds().partition(is_zones);
-        let beside = zone.as_ref().map(|(zone, _)| (*zone, zones));
-        [(&self.plane, own)].into_iter().chain(beside).collect()
-    }
-
-    /// Returns when the plane has not answered for a while, or one of them does not know our token any more: whoever reaches them anew gets another.
-    async fn lost(&self) {
-        let mut answered = tokio::time::Instant::now();
-        while answered.elapsed() < LOST {
-            tokio::time::sleep(ASKED).await;
-            let beside = async {
-                match &self.zone {
-                    Some(zone) => answers(zone).await,
-                    None => Some(true),
-                }
-            };
-            match tokio::join!(answers(&self.plane), beside) {
-                (None, _) | (_, None) => return,
-                (Some(true), _) => answered = tokio::time::Instant::now(),
-                (Some(false), _) => {}
-            }
-        }
-    }
-}
-
-/// Returns whether a plane answers; `None`: it does, and does not know our token.
-async fn answers(reached: &ReachedPlane) -> Option<bool> {
-    match tokio::time::timeout(ASKED, reached.plane.greet()).await {
-        Ok(Err(error)) if error.is_of_token() => None,
-        answered => Some(matches!(answered, Ok(Ok(())))),
     }
 }
 
@@ -431,23 +365,6 @@ pub(crate) async fn cluster(api: &ClusterApi, namespace: &str) -> String {
             Err(error) => {
                 tracing::warn!(%error, "the cluster does not tell what it is: asking again")
             }
-        }
-        backoff.wait().await;
-    }
-}
-
-/// Waits for a plane that is being started, too: its first start writes the file.
-async fn reach(context: &Path) -> ReachedPlane {
-    let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
-    let mut told = String::new();
-    loop {
-        let reason = match ReachedPlane::at(context).await {
-            Ok(reached) => return reached,
-            Err(reason) => reason,
-        };
-        if reason != told {
-            tracing::info!(reason, "waiting for the control plane");
-            told = reason;
         }
         backoff.wait().await;
     }

@@ -15,6 +15,10 @@ spec:
     # `torii-kube lead` says who it is.
     torii.io/leads: "yes"
     {{- end }}
+  {{- if eq $mode "standalone" }}
+  # The pod is not ready while its global is away. Its zone serves on, and proxies have no other to go to.
+  publishNotReadyAddresses: true
+  {{- end }}
   ports:
     - { name: webhook, port: 443, targetPort: 5443 }
 {{- if eq $mode "global" }}

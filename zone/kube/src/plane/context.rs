@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use http::Uri;
 use rustls::pki_types::ServerName;
@@ -11,7 +11,7 @@ use serde::Deserialize;
 use torii_auth::tls::write_private;
 use torii_runtime::settings::is_loopback;
 
-use super::{Plane, PlaneError, PlaneStatus, machine};
+use super::{Plane, PlaneError, PlaneStatus, authorities, machine};
 use crate::http::{Bearer, HttpsPeer, certificates, tls};
 
 /// Validity of a new token, as long as that of the first one: ten years.
@@ -39,6 +39,8 @@ pub(crate) struct ReachedPlane {
     pub(crate) plane: Plane,
     /// PEM of its CA certificate.
     pub(crate) ca: String,
+    /// File of a global's node that `ca` is from, and that follows the authorities of its cluster.
+    pub(super) ca_file: Option<PathBuf>,
     /// Status that it answered with first.
     pub(crate) status: PlaneStatus,
 }
@@ -50,7 +52,9 @@ impl ReachedPlane {
     /// A sentence that says what is missing.
     pub(crate) async fn at(file: &Path) -> Result<Self, String> {
         let context = read(file).map_err(|reason| format!("{}: {reason}", file.display()))?;
-        let with = |token| Plane::at(&context.address, context.ca.as_bytes(), token);
+        let (ca_file, ca) = authorities::beside(file).unzip();
+        let ca = ca.unwrap_or(context.ca);
+        let with = |token| Plane::at(&context.address, ca.as_bytes(), token);
         let mut plane = with(context.token.clone())?;
         let mut status = plane.status().await;
         if status.as_ref().is_err_and(PlaneError::is_of_token) {
@@ -60,7 +64,8 @@ impl ReachedPlane {
         let status = status.map_err(|error| error.to_string())?;
         Ok(Self {
             plane,
-            ca: context.ca,
+            ca,
+            ca_file,
             status,
         })
     }

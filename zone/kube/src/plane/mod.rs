@@ -1,5 +1,6 @@
 //! The control plane, by the door that everybody uses: REST, with a user token.
 
+mod authorities;
 mod context;
 mod follow;
 mod keys;
@@ -331,11 +332,6 @@ impl Plane {
         let path = format!("/torii/standby?successor={}", segment(successor));
         let answer = self.answer(Method::POST, &path, None).await?;
         Ok(answer.into_body())
-    }
-
-    /// Asks for nothing but an answer.
-    pub(crate) async fn greet(&self) -> Result<(), PlaneError> {
-        self.answer(Method::GET, "/", None).await.map(drop)
     }
 
     /// Asks for the status of the plane and its proxies.
