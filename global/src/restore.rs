@@ -399,6 +399,7 @@ mod tests {
             mesh: String::new(),
             rights: Vec::new(),
             expires: Timestamp::MAX,
+            key: None,
             by: String::new(),
             revoked: false,
         };

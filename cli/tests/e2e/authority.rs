@@ -98,6 +98,11 @@ async fn another_authority_takes_over_while_nodes_restart_and_a_zone_is_away() {
     let known = Ca::from_pem(&read("ca.crt").unwrap(), &read("ca.key").unwrap()).unwrap();
     assert!(listens(&site, &known, &first).await);
 
+    // The operator's first token ends with its key, and is not waited for.
+    site.torii(&["tokens", "rotate", "user"], "").await.unwrap();
+    let old_key = ["delete", "globalsecret", "user-token-signing-key-1"];
+    site.torii(&old_key, "").await.unwrap();
+
     let zone = &site.zone("east").unwrap().control_plane;
     zone.stop().await;
     let impatient = ["global", "authority", "--rotate", "--patience", "5"];

@@ -36,6 +36,9 @@ pub struct Token {
     pub rights: Vec<String>,
     /// Expiry.
     pub expires: Timestamp,
+    /// Serial of the key that has signed it; `None`: not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<u64>,
     /// Caller that asked for it; empty: the control plane itself.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub by: String,
@@ -55,9 +58,16 @@ impl Token {
             mesh: String::new(),
             rights: vec![torii_auth::rights::ADMIN.to_owned()],
             expires: token::expiry(made)?,
+            key: token::serial(made),
             by: by.to_owned(),
             revoked: false,
         })
+    }
+
+    /// Whether the key that has signed it was deleted: nobody can use it then.
+    pub fn has_lost_its_key(&self, keys: &KeyRing) -> bool {
+        let is_gone = |serial| keys.public_key(&self.family(), serial).is_none();
+        self.key.is_some_and(is_gone)
     }
 
     /// Family of keys that have signed it.
@@ -178,6 +188,7 @@ mod tests {
             mesh: "default".to_owned(),
             rights: Vec::new(),
             expires: Timestamp::from_second(expires).unwrap(),
+            key: None,
             by: String::new(),
             revoked: false,
         };

@@ -96,6 +96,7 @@ async fn issue<C: Claims>(
         mesh: mesh.to_owned(),
         rights,
         expires: now.saturating_add(valid).unwrap_or(Timestamp::MAX),
+        key: token::serial(&made),
         by: call.identity.to_string(),
         revoked: false,
     };

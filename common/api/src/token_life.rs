@@ -189,6 +189,7 @@ fn choose(asked: &Revoke, known: Vec<Token>) -> Result<Vec<Token>, Problem> {
             mesh: asked.mesh.clone(),
             rights: Vec::new(),
             expires: Timestamp::MAX,
+            key: None,
             by: String::new(),
             revoked: false,
         });

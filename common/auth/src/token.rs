@@ -161,6 +161,14 @@ pub fn issued(token: &str) -> Option<Timestamp> {
     claims(token)?.get("iat")?.as_f64().map(when)
 }
 
+/// Serial of the key that has signed a token, as it says. Not verified.
+pub fn serial(token: &str) -> Option<u64> {
+    if token.len() > MAX_BYTES {
+        return None;
+    }
+    jsonwebtoken::decode_header(token).ok()?.kid?.parse().ok()
+}
+
 /// The claims of a token as it says them.
 fn claims(token: &str) -> Option<Map<String, Value>> {
     if token.len() > MAX_BYTES {
@@ -275,10 +283,7 @@ pub(crate) fn verified<C: Claims>(
 
 /// The mesh that a data plane's token says it is for, and the serial of its key. Not verified.
 pub(crate) fn mesh_and_serial(token: &str) -> Option<(String, u64)> {
-    if token.len() > MAX_BYTES {
-        return None;
-    }
-    let serial = jsonwebtoken::decode_header(token).ok()?.kid?.parse().ok()?;
+    let serial = serial(token)?;
     let claims = claims(token)?;
     let mesh = claims.get("mesh").and_then(Value::as_str);
     Some((mesh.unwrap_or_default().to_owned(), serial))

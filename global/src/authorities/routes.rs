@@ -178,7 +178,10 @@ fn document(
     };
     let others = if step == SuccessionStep::Learn && call.identity.is_admin() {
         let zones = shared.of_resources(view);
-        let tokens = tokens(view, &call.api.keys.load(), clock::now());
+        let keys = call.api.keys.load();
+        let mut tokens = tokens(view, &keys, clock::now());
+        // Nobody comes with these any more, to learn anything.
+        tokens.retain(|token| !token.has_lost_its_key(&keys));
         plan::others(view, &taken.digest, &zones, &tokens)
     } else {
         Vec::new()

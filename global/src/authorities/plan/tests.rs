@@ -96,6 +96,7 @@ fn who_would_be_cut_off_is_named_with_what_to_do() {
         mesh: String::new(),
         rights: Vec::new(),
         expires: now(),
+        key: None,
         by: String::new(),
         revoked,
     };
