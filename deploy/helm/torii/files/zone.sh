@@ -2,9 +2,20 @@
 set -eu
 global=$HOME/.local/share/torii/global
 until [ -s "$global/context.yaml" ]; do sleep 0.2; done
-# The context has the authority of the first start, the node's folder that of today.
-until torii generate zone-token --config-file "$global/context.yaml" --ca-file "$global/node/ca.crt" \
-    --zone "$TORII_ZONE_NAME" --valid-for 87600h > /tmp/zone.token; do
-    sleep 1
-done
-exec torii zone run --token-file /tmp/zone.token "$@"
+token=$HOME/.local/share/torii/zone.token
+renew() (
+    umask 077
+    # The context has the authority of the first start, the node's folder that of today.
+    until torii generate zone-token --config-file "$global/context.yaml" --ca-file "$global/node/ca.crt" \
+        --zone "$TORII_ZONE_NAME" --valid-for 87600h > "$token.new"; do
+        sleep 1
+    done
+    mv "$token.new" "$token"
+)
+# A zone never needs its global to serve: it starts with the token of the last time, and takes the new one when that is there.
+if [ -s "$token" ]; then
+    renew &
+else
+    renew
+fi
+exec torii zone run --token-file "$token" "$@"

@@ -142,13 +142,14 @@ def dataplane(cluster):
 
 
 def alone(cluster):
-    """The global cannot start. The pod says so, and its zone serves on."""
+    """The global cannot start. The pod says so, and its zone serves on, also when it starts anew."""
     plane = cluster.node.pod(SYSTEM, PLANE)
     permit = lambda mode: plane.container("global").run(["chmod", mode, f"{DATA}/global/node/cluster.yaml"])
     permit("u-r")
     plane.container("global").crash()
     cluster.until("torii-kube is not ready without its plane",
                   lambda: answer(plane.address, "/ready", port=5690) == "503" and not is_ready(cluster, PLANE))
+    crash(cluster, plane.container("zone"))
     proxy, = pods(cluster, "default", "edge-gateway")
     crash(cluster, proxy.container(proxy.spec["containers"][0]["name"]))
     cluster.until("a gateway that starts meanwhile finds its zone", lambda: answer(gateway(cluster)) == "first")
