@@ -17,43 +17,37 @@ impl Company {
         if self.served.get(id).map(String::as_str) == gateway {
             return BTreeSet::new();
         }
-        let mut touched = BTreeSet::new();
-        if let Some(old) = self.served.remove(id) {
-            touched.append(&mut self.change(old, |instances| instances.remove(id)));
+        let mut touched = BTreeSet::from_iter(self.before(id).cloned());
+        if let Some(old) = self.served.remove(id)
+            && let Some(instances) = self.instances.get_mut(&old)
+            && instances.remove(id)
+            && instances.is_empty()
+        {
+            self.instances.remove(&old);
         }
         if let Some(new) = gateway {
             self.served.insert(id.clone(), new.to_owned());
-            let joined = self.change(new.to_owned(), |instances| instances.insert(id.clone()));
-            touched.extend(joined);
+            let instances = self.instances.entry(new.to_owned()).or_default();
+            instances.insert(id.clone());
+            touched.insert(id.clone());
+            touched.extend(self.before(id).cloned());
         }
         touched
     }
 
-    /// The first other instance that serves the same gateway.
+    /// Another instance that serves the same gateway: the next by name, and for the last one the first. So only one is told of each, and
+    /// has its status written anew when that goes.
     pub(super) fn beside(&self, id: &Id) -> Option<&Id> {
         let instances = self.instances.get(self.served.get(id)?)?;
-        instances.iter().find(|other| *other != id)
+        let mut around = instances.range(id..).chain(instances.range(..id));
+        around.find(|other| *other != id)
     }
 
-    fn change(
-        &mut self,
-        gateway: String,
-        change: impl FnOnce(&mut BTreeSet<Id>) -> bool,
-    ) -> BTreeSet<Id> {
-        let instances = self.instances.entry(gateway.clone()).or_default();
-        // Nobody is told of more than these.
-        let first = |instances: &BTreeSet<Id>| instances.iter().take(2).cloned().collect();
-        let before: Vec<Id> = first(instances);
-        change(instances);
-        let touched = if before == first(instances) {
-            BTreeSet::new()
-        } else {
-            instances.clone()
-        };
-        if instances.is_empty() {
-            self.instances.remove(&gateway);
-        }
-        touched
+    /// The instance that has this one beside it.
+    fn before(&self, id: &Id) -> Option<&Id> {
+        let instances = self.instances.get(self.served.get(id)?)?;
+        let mut around = instances.range(id..).chain(instances.range(..id));
+        around.rfind(|other| *other != id)
     }
 }
 
@@ -74,10 +68,23 @@ mod tests {
         assert_eq!(names(company.take(&id("b"), Some("m/edge"))), ["a", "b"]);
         assert_eq!(company.beside(&id("a")), Some(&id("b")));
         assert_eq!(company.beside(&id("b")), Some(&id("a")));
-        assert!(company.take(&id("c"), Some("m/edge")).is_empty());
+        assert_eq!(names(company.take(&id("c"), Some("m/edge"))), ["b", "c"]);
+        assert_eq!(company.beside(&id("b")), Some(&id("c")));
         assert_eq!(company.beside(&id("c")), Some(&id("a")));
-        assert_eq!(names(company.take(&id("a"), None)), ["b", "c"]);
+        assert_eq!(names(company.take(&id("a"), None)), ["c"]);
         assert_eq!(company.beside(&id("c")), Some(&id("b")));
         assert_eq!(company.beside(&id("a")), None);
+    }
+
+    /// A namespace is emptied in this order.
+    #[test]
+    fn many_that_go_by_name_cost_one_status_each() {
+        let ids = (0..100).map(|number| ("shop".to_owned(), format!("{number:03}")));
+        let mut company = Company::default();
+        for id in ids.clone() {
+            assert!(company.take(&id, Some("m/edge")).len() <= 2);
+        }
+        let written: usize = ids.map(|id| company.take(&id, None).len()).sum();
+        assert_eq!(written, 99);
     }
 }

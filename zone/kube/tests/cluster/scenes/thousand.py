@@ -25,10 +25,9 @@ def play(cluster):
     cluster.kubectl("apply -f -", ROUTE)
     cluster.until("and back", lambda: answer(address) == "first")
 
-    # Not with their namespace: that would take away whatever they leave behind. The last one first: the status of each names the first one,
-    # and is written anew when that goes.
+    # Not with their namespace: that would take away whatever they leave behind.
     for left in range(COUNT - STEP, -1, -STEP):
-        for number in reversed(range(left, left + STEP)):
+        for number in range(COUNT - left - STEP, COUNT - left):
             cluster.api.ask("DELETE", f"{PATH}/{NAME}-{number:04}")
         cluster.until(f"{left} are left, and nothing of the others", lambda: are_there(cluster, left), every=1)
     cluster.api.ask("DELETE", f"{KUMA}/meshgateways/{NAME}")
