@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use torii_cli::playground::{self, HttpProbe, Server, Site, SiteOptions, Watcher};
 
+use crate::accounts::cpu_seconds;
 use crate::figures::{Figures, at, millis};
 use crate::number;
 
@@ -126,17 +127,38 @@ impl Stage {
         // The start of the proxies is not measured.
         answered(0).await?;
         let (mut names, mut routes) = (Vec::new(), Vec::new());
+        let before = self.envoys_seconds().await?;
         for change in 1..=changes {
             names.push(millis(self.new_name(change).await?));
             routes.push(millis(self.new_route(change).await?));
         }
+        let envoys = Duration::from_secs_f64(self.envoys_seconds().await? - before);
         names.sort_by(f64::total_cmp);
         routes.sort_by(f64::total_cmp);
         figures.add("name_to_answer_p50_ms", at(&names, 0.5));
         figures.add("name_to_answer_p99_ms", at(&names, 0.99));
         figures.add("route_to_answer_p50_ms", at(&routes, 0.5));
         figures.add("name_ratio", at(&names, 0.5) / at(&routes, 0.5));
+        figures.add("name_envoy_cpu_ms", millis(envoys) / changes as f64);
         self.cross_zone(changes, figures).await
+    }
+
+    /// Processes of `torii dp run` on the way of a name.
+    async fn proxies(&self) -> Vec<u32> {
+        let client = Some(self.client.0.id());
+        let proxies = [self.shelf.id().await, self.ingress.id().await, client];
+        proxies.into_iter().flatten().collect()
+    }
+
+    /// CPU time of their Envoys so far: no control plane makes a name cost less. Routes of gateways do not concern them.
+    async fn envoys_seconds(&self) -> Result<f64, Box<dyn Error>> {
+        let mut seconds = 0.0;
+        for proxy in self.proxies().await {
+            let mut children = Command::new("pgrep");
+            let children = children.args(["--parent", &proxy.to_string()]).output()?;
+            seconds += cpu_seconds(String::from_utf8(children.stdout)?.trim().parse()?)?;
+        }
+        Ok(seconds)
     }
 
     /// From the write of a service that nobody knew to an application's answer in the other zone, by its name.
@@ -206,10 +228,8 @@ impl Stage {
             zone.control_plane.freeze(still).await;
         }
         // Only the process itself: its Envoy goes on.
-        let client = self.client.0.id();
-        let proxies = [self.shelf.id().await, self.ingress.id().await, Some(client)];
         let signal = if still { "-STOP" } else { "-CONT" };
-        for id in proxies.into_iter().flatten() {
+        for id in self.proxies().await {
             Command::new("kill")
                 .args([signal, &id.to_string()])
                 .status()?;
