@@ -1,4 +1,5 @@
-# Between the cluster and the node of the global in the same pod, by a token that this node makes.
+# Between the cluster and the node of the global in the same pod, by a token that this node makes. The operator's own would not do:
+# the global notes for each token whether its holder has learnt a new authority.
 set -eu
 data=$HOME/.local/share/torii/global
 node=$data/node
@@ -13,8 +14,8 @@ while [ -z "$token" ]; do token=$(torii global admin-token --valid-for 87600h) |
     echo "current: node"
     echo "contexts:"
     echo "  node:"
-    # The pod itself, by its /etc/hosts.
-    echo "    address: https://$POD_NAME:5682"
+    # The pod itself, by its /etc/hosts, unless its global listens for nobody else.
+    echo "    address: https://${GLOBAL_HOST:-$POD_NAME}:5682"
     echo "    token: $token"
     echo "    ca: |"
     sed 's/^/      /' "$node/ca.crt"

@@ -1,12 +1,12 @@
 # A zone beside its global, which gives it a token for as long as it can.
 set -eu
 global=$HOME/.local/share/torii/global
-until [ -s "$global/context.yaml" ]; do sleep 0.2; done
 token=$HOME/.local/share/torii/zone.token
 renew() (
     umask 077
-    # The context has the authority of the first start, the node's folder that of today.
-    until torii generate zone-token --config-file "$global/context.yaml" --ca-file "$global/node/ca.crt" \
+    # `torii-kube` keeps the token of its context good. That has the authority of its start, the node's folder that of today.
+    until [ -s "$global/kube.yaml" ]; do sleep 0.2; done
+    until torii generate zone-token --config-file "$global/kube.yaml" --ca-file "$global/node/ca.crt" \
         --zone "$TORII_ZONE_NAME" --valid-for 87600h > "$token.new"; do
         sleep 1
     done

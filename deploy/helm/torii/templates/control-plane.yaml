@@ -38,13 +38,15 @@ data:
 {{- if eq $mode "global" }}
   global.sh: |
     {{- .Files.Get "files/global.sh" | nindent 4 }}
-  kube.sh: |
-    {{- .Files.Get "files/kube.sh" | nindent 4 }}
 {{- else if eq $mode "standalone" }}
   zone.sh: |
     {{- .Files.Get "files/zone.sh" | nindent 4 }}
 {{- else }}
   mode: {{ $mode }}
+{{- end }}
+{{- if ne $mode "zone" }}
+  kube.sh: |
+    {{- .Files.Get "files/kube.sh" | nindent 4 }}
 {{- end }}
 ---
 apiVersion: apps/v1
@@ -199,15 +201,18 @@ spec:
             - --global-nodes={{ join "," $all }}
             {{- end }}
           {{- else }}
+          {{- if eq $mode "zone" }}
           command: [torii-kube, run]
           args:
-            {{- if eq $mode "zone" }}
             - --plane-context={{ $data }}/lead.yaml
             - --stands-by
-            {{- else }}
-            - --plane-context=/data/.local/share/torii/global/context.yaml
+          {{- else }}
+            - name: GLOBAL_HOST
+              value: 127.0.0.1
+          command: [sh, /scripts/kube.sh]
+          args:
             - --zone-context={{ $data }}/context.yaml
-            {{- end }}
+          {{- end }}
             - --proxy-address=https://{{ $name }}.{{ .Release.Namespace }}:5678
             - --proxy-image={{ include "torii.proxyImage" . }}
           {{- end }}
@@ -224,7 +229,7 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
-            {{- if eq $mode "global" }}
+            {{- if ne $mode "zone" }}
             - { name: scripts, mountPath: /scripts, readOnly: true }
             {{- end }}
       volumes:

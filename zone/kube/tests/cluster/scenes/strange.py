@@ -163,9 +163,12 @@ def authority(cluster):
     # Connections that are open ask for no certificate.
     crash(cluster, cluster.node.pod(SYSTEM, PLANE).container("global"))
     served(cluster, "new-authority", "torii-kube trusts the new authority")
+    token = lambda: cluster.node.pod(SYSTEM, PLANE).container("zone").run(["sha256sum", f"{DATA}/zone.token"])
+    before = token()
     cluster.kubectl(f"delete pod {PLANE} -n {SYSTEM}")
     cluster.until("the next pod is ready", lambda: is_ready(cluster, PLANE))
     served(cluster, "next-pod", "and serves")
+    cluster.until("its zone has got a new token", lambda: token() != before)
 
 
 def user_keys(cluster):
