@@ -193,6 +193,9 @@ impl Door {
         }
         if desired.borrow().is_none() {
             self.engine.render(id.clone());
+        } else {
+            // Somebody else's change has rendered it meanwhile, which did not look whether it is still lost.
+            self.engine.lost(id.clone());
         }
         let key = id.clone();
         let left = CancellationToken::new();

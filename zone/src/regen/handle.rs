@@ -56,7 +56,7 @@ impl Handle {
         let _ = self.wishes.send(Wish::Render(id));
     }
 
-    /// Says that a proxy may have been marked as lost. That it is back the engine sees when its stream opens.
+    /// Says that a proxy may have been marked as lost, or as back. [`render`](Self::render) looks at that too.
     pub(crate) fn lost(&self, id: ProxyId) {
         let _ = self.wishes.send(Wish::Lost(id));
     }
