@@ -12,7 +12,7 @@ const ENDINGS: [&str; 7] = [
     "duration", "expiry", "interval", "jitter", "time", "timeout", "ttl",
 ];
 /// Last words in the names of objects whose keys anybody may choose.
-const FREE: [&str; 4] = ["config", "labels", "tags", "value"];
+const FREE: [&str; 5] = ["body", "config", "labels", "tags", "value"];
 
 /// Adds a violation for each duration that is none.
 pub(super) fn check(spec: &Map<String, Value>, violations: &mut Violations) {
@@ -85,7 +85,8 @@ mod tests {
     /// Counts the durations below a schema, and holds the names of its fields against what they are.
     fn durations(above: &str, schema: &Value) -> usize {
         let schema = schema.get("items").unwrap_or(schema);
-        if schema["additionalProperties"].is_object() || schema.as_object().unwrap().is_empty() {
+        let is_open = schema["x-kubernetes-preserve-unknown-fields"] == true;
+        if is_open || schema["additionalProperties"].is_object() {
             assert!(ends_with_any(above, &FREE), "{above} has any keys");
         }
         let fields = schema["properties"].as_object().into_iter().flatten();
