@@ -133,7 +133,7 @@ fn unknown(
         Some(_) if !redirected => {
             explanation.notes.extend(instead(view));
             "the mesh has this name, but the proxy's Dataplane has no transparentProxying, so nobody tells the application: \
-             `torii install transparent-proxy`, or ask a port of the proxy"
+             add that to its networking, on a machine with `torii install transparent-proxy`, or ask a port of the proxy"
                 .to_owned()
         }
         Some(absence) => absence.to_string(),

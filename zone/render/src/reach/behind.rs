@@ -225,6 +225,9 @@ pub(crate) fn nobody(reach: &Reach, known: KnownService<'_>) -> Nobody {
         (_, _, Some(_)) if no_egress => {
             "this zone has no ready instance, and no ZoneEgress that leads to other zones"
         }
+        (None, None, None) if reach.mesh.mtls().is_some() => {
+            "no Dataplane of this zone has this service, and no ingress of another zone leads to a ready one"
+        }
         (None, None, None) => "no Dataplane of this zone has this service",
         (Some(service), _, None) if service.endpoints.is_empty() => {
             return Nobody {
