@@ -6,6 +6,7 @@ use torii_resource::format::{self, FormatError, ParsedDocument, Purpose, ReadOpt
 use torii_resource::{Document, ResourceKey, Violations, private};
 use torii_runtime::offload;
 
+use crate::names;
 use crate::problem::{Problem, title};
 
 /// Name of a body, or of a document in it, in messages.
@@ -71,6 +72,7 @@ pub(crate) fn warnings(document: &Document) -> Vec<String> {
     let mut warnings: Vec<String> = repeated.map(ToString::to_string).collect();
     let surprising = resource.kind.warnings(&resource.spec).unwrap_or_default();
     warnings.extend(surprising.iter().map(ToString::to_string));
+    warnings.extend(names::nameless(resource));
     let private = private::in_spec(resource.kind, &resource.spec).private;
     warnings.extend(private.into_iter().map(|field| {
         format!("{field}: something private is in clear text here; it is safer in a Secret, named by `secret`")

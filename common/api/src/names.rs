@@ -5,12 +5,14 @@ use std::net::IpAddr;
 
 use axum::response::{IntoResponse, Response};
 use http::{Method, StatusCode};
+use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
 use torii_auth::Action;
-use torii_names::{LossReason, NameProvider, NameSources};
-use torii_resource::kinds::{ExternalService, Mesh, MeshGateway, VirtualOutbound};
-use torii_resource::{Access, Kind as _, ResourceKey};
+use torii_names::{LossReason, NameProvider, NameSources, dns};
+use torii_resource::kinds::{Dataplane, ExternalService, Mesh, MeshGateway, VirtualOutbound};
+use torii_resource::tags::SERVICE;
+use torii_resource::{Access, Kind, ParsedResource, ResourceKey};
 use torii_runtime::offload;
 use torii_store::View;
 
@@ -108,15 +110,27 @@ pub(crate) async fn not_given(call: &Call, written: BTreeSet<ResourceKey>) -> Ve
     lost.unwrap_or_default()
 }
 
+/// Warns of the services of a Dataplane whose names DNS cannot carry. Proxies come and go all the time: nothing else is looked at for them.
+pub(crate) fn nameless(resource: &ParsedResource) -> Vec<String> {
+    if resource.key.kind.as_str() != Dataplane::DESCRIPTOR.name {
+        return Vec::new();
+    }
+    let spec = <Dataplane as Kind>::Spec::decode(resource.spec.clone()).unwrap_or_default();
+    let inbounds = spec.networking.unwrap_or_default().inbound;
+    let services = inbounds.iter().filter_map(|one| one.tags.get(SERVICE));
+    let hosts: BTreeSet<_> = services.map(|service| dns::of_service(service)).collect();
+    let hosts = hosts.iter().filter(|host| dns::name(host).is_none());
+    let reason = LossReason::NoName;
+    hosts
+        .map(|host| format!("applications do not get the name {host}: {reason}"))
+        .collect()
+}
+
 fn lost_by(written: &BTreeSet<ResourceKey>, view: &View) -> Vec<String> {
     let gives = |key: &ResourceKey| {
         // Those give names to what others have.
         let to_others = key.kind.as_str() == VirtualOutbound::DESCRIPTOR.name;
-        let own = || {
-            !NameSources::of(view.get(key).map(|one| &**one))
-                .names()
-                .is_empty()
-        };
+        let own = || NameSources::of(view.get(key).map(|one| &**one)) != NameSources::default();
         to_others || own()
     };
     // Most gateways are for those who come from outside.
@@ -252,6 +266,9 @@ mod tests {
 {type: MeshGateway, mesh: default, name: open, selectors: [{match: {kuma.io/service: gw}}],
  conf: {listeners: [{port: 80, protocol: HTTP, crossMesh: true, hostname: web.mesh}]}}
 ---
+{type: MeshGateway, mesh: default, name: odd, selectors: [{match: {kuma.io/service: gw}}],
+ conf: {listeners: [{port: 80, protocol: HTTP, crossMesh: true, hostname: web.10}]}}
+---
 {type: MeshGateway, mesh: default, name: edge, selectors: [{match: {kuma.io/service: gw}}],
  conf: {listeners: [{port: 80, protocol: HTTP, hostname: web.mesh}]}}
 ";
@@ -273,6 +290,8 @@ mod tests {
         };
         let numbers = told("VirtualOutbound", "numbers");
         assert!(numbers.contains("web.10: DNS cannot carry it"), "{numbers}");
+        let odd = told("MeshGateway", "odd");
+        assert!(odd.contains("web.10: DNS cannot carry it"), "{odd}");
         let open = told("MeshGateway", "open");
         assert!(open.contains("web.mesh: service web has it"), "{open}");
         // Those of the other mesh do get it.
@@ -280,5 +299,18 @@ mod tests {
         for (kind, name) in [("VirtualOutbound", "good"), ("MeshGateway", "edge")] {
             assert_eq!(told(kind, name), "", "{name}");
         }
+    }
+
+    #[test]
+    fn so_is_whoever_writes_a_service_that_cannot_have_one() {
+        let told = |text: &str| -> Vec<String> {
+            let documents = universal::parse(text, "test").unwrap();
+            documents.iter().flat_map(crate::decode::warnings).collect()
+        };
+        assert!(told(SITE).is_empty());
+        let [warning] = &told(&SITE.replace("service: web}", "service: 'web:80'}"))[..] else {
+            panic!("not one warning")
+        };
+        assert!(warning.contains("web:80.mesh: DNS cannot"), "{warning}");
     }
 }

@@ -43,6 +43,11 @@ impl NameProvider {
             Self::Departed(_) => 4,
         }
     }
+
+    /// Whether it is something that the mesh of those who ask has now.
+    fn is_of_the_mesh(&self) -> bool {
+        !matches!(self, Self::Gateway { .. } | Self::Departed(_))
+    }
 }
 
 impl fmt::Display for NameProvider {
@@ -75,6 +80,11 @@ impl NameClaim {
     /// The name as DNS has it; none when it cannot.
     pub(crate) fn canonical(&self) -> Option<Arc<str>> {
         dns::name(&self.name).map(Arc::from)
+    }
+
+    /// Whether DNS spells it otherwise. Such a one comes later: a new `Backend` must not get the requests for `backend`.
+    fn is_respelt(&self) -> bool {
+        self.name.bytes().any(|byte| byte.is_ascii_uppercase())
     }
 }
 
@@ -158,6 +168,7 @@ impl NameDirectory {
             let key = |claim: &NameClaim| (claim.provider.class(), claim.order);
             key(one)
                 .cmp(&key(other))
+                .then_with(|| one.is_respelt().cmp(&other.is_respelt()))
                 .then_with(|| one.provider.cmp(&other.provider))
                 .then_with(|| one.name.cmp(&other.name))
         });
@@ -221,7 +232,7 @@ impl NameDirectory {
         let mut taken = BTreeSet::new();
         for name in names {
             let alias: Arc<str> = Arc::from(name.replace('_', "."));
-            if self.names.contains_key(&alias) || taken.contains(&alias) {
+            if taken.contains(&alias) || !self.make_room(&name, &alias) {
                 continue;
             }
             if let Some(known) = self.names.get_mut(&name) {
@@ -229,6 +240,37 @@ impl NameDirectory {
                 taken.insert(alias);
             }
         }
+    }
+
+    /// Whether the service that has `name` gets its alias. Gateways, which may be another mesh's, give way to a service that is there, as they do
+    /// for its name. What the own mesh has given the alias keeps it. The loser is noted.
+    fn make_room(&mut self, name: &str, alias: &str) -> bool {
+        let Some(holder) = self.names.get(alias) else {
+            return true;
+        };
+        let mut own = self.names.get(name).into_iter().flat_map(|own| &own.ports);
+        let own = own.find(|(_, own)| matches!(own.provider, NameProvider::Service(_)));
+        let Some((&port, own)) = own else {
+            return false;
+        };
+        let loss = |port, provider: &NameProvider, to: &NameProvider| NameLoss {
+            name: alias.to_owned(),
+            port,
+            provider: provider.clone(),
+            reason: LossReason::Taken(to.clone()),
+        };
+        let mut held = holder.ports.values();
+        if let Some(held) = held.find(|held| held.provider.is_of_the_mesh()) {
+            if held.tags != own.tags {
+                self.losses.push(loss(port, &own.provider, &held.provider));
+            }
+            return false;
+        }
+        let ousted = holder.ports.iter();
+        let ousted = ousted.map(|(port, held)| loss(*port, &held.provider, &own.provider));
+        self.losses.extend(ousted);
+        self.names.remove(alias);
+        true
     }
 
     /// The names, in order.

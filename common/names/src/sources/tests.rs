@@ -127,6 +127,44 @@ fn no_mesh_takes_the_name_of_anothers_service() {
 }
 
 #[test]
+fn no_mesh_takes_the_alias_of_anothers_service() {
+    let sources = of(&SITE.replace("Default.Mesh", "web.a.mesh"));
+    let directory = sources.directory("default");
+    assert!(!directory.names().contains_key("web.a.mesh"));
+    assert_eq!(*directory.names()["web_a.mesh"].aliases[0], *"web.a.mesh");
+    let [loss] = directory.losses() else {
+        panic!("{:?}", directory.losses())
+    };
+    assert_eq!(loss.provider.to_string(), "MeshGateway other/xgw");
+    assert!(
+        sources
+            .directory("empty")
+            .names()
+            .contains_key("web.a.mesh")
+    );
+}
+
+#[test]
+fn of_services_that_are_spelt_alike_the_exact_one_has_the_name_and_the_others_are_told() {
+    let mut sources = NameSources::default();
+    for service in ["Backend", "backend", "a_b", "a.b"] {
+        sources.instance("default", &of_service(service), 80);
+    }
+    assert_eq!(
+        lines(&sources, "default"),
+        [
+            "a.b.mesh:80 service a.b",
+            "a_b.mesh:80 service a_b",
+            "backend.mesh:80 service backend"
+        ]
+    );
+    let directory = sources.directory("default");
+    let losers = directory.losses().iter();
+    let losers: Vec<_> = losers.map(|loss| loss.provider.to_string()).collect();
+    assert_eq!(losers, ["service Backend", "service a_b"]);
+}
+
+#[test]
 fn whoever_gives_one_name_to_two_services_is_told_so() {
     let constant = SITE.replace("{{.version}}.{{.service}}.virtual", "all.virtual");
     let mut sources = of(&constant);
