@@ -21,6 +21,16 @@ use crate::config::ZoneConfig;
 const SERVICES: (u8, u8) = (12, 108);
 /// Pods of a cluster have addresses near each other, on each machine from another part of one network.
 const PODS: (u8, u8) = (16, 56);
+/// Networks in which nobody on the internet has an address: private ones, those of carriers and of benchmarks, and reserved ones.
+const PRIVATE: [&str; 7] = [
+    "10.0.0.0/8",
+    "172.16.0.0/12",
+    "192.168.0.0/16",
+    "100.64.0.0/10",
+    "198.18.0.0/15",
+    "240.0.0.0/4",
+    "fc00::/7",
+];
 
 /// Why names do not get addresses where the operator wants them.
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +64,13 @@ pub(crate) async fn choose(
     let stored = view.get(&key).map(|one| &**one);
     let before = AddressRanges::of(stored);
     let (known, ranges) = (before.chosen(), config.vip_ranges);
+    for network in ranges.networks().filter(|network| !is_private(*network)) {
+        tracing::warn!(
+            %network,
+            "--vip-range is not a private network: applications do not reach whoever has addresses there on the internet; take a \
+             private one of which no part is in use, e.g. 10.240.0.0/16 or fd00:240::/64"
+        );
+    }
     if known == ranges {
         return Ok(());
     }
@@ -70,6 +87,11 @@ pub(crate) async fn choose(
     store.propose(proposal).await?;
     tracing::info!(networks = %ranges, "names have their addresses in other networks from now on");
     Ok(())
+}
+
+fn is_private(network: IpNet) -> bool {
+    let mut private = PRIVATE.iter().filter_map(|one| one.parse::<IpNet>().ok());
+    private.any(|private| private.contains(&network))
 }
 
 /// Somebody who has addresses there, or the names that are too many; `known`: where names have theirs until now.

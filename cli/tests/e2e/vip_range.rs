@@ -128,9 +128,15 @@ async fn move_names() {
     let other = folder.path().join("other");
     taken.args(["zone", "run", "--name", "other", "--address", "127.0.9.9"]);
     taken
-        .args(["--vip-range", "10.77.0.0/16", "--data-dir"])
+        .args(["--vip-range", "10.77.0.0/16,2001:4860::/64", "--data-dir"])
         .arg(other);
     let refused = said(taken).unwrap_err();
     assert!(refused.contains("own address 10.77.0.1"), "{refused}");
+    // The second network alone is somebody's on the internet.
+    let warnings = refused.matches("is not a private network").count();
+    assert!(
+        warnings == 1 && refused.contains("\"2001:4860::/64\""),
+        "{refused}"
+    );
     site.stop().await;
 }
