@@ -50,7 +50,7 @@ pub struct GlobalFlags {
     /// Where the node keeps its data [default: FOLDER/data, or ~/.local/share/torii/global]
     #[arg(long, env = "TORII_GLOBAL_DATA_DIR", value_name = "FOLDER")]
     pub data_dir: Option<PathBuf>,
-    /// IP address that every port of the node listens on [default: the one it has had, or 127.0.0.1]
+    /// IP address that the node listens on; diagnostics have --diagnostics-address, and --http stays on loopback [default: the one it has had, or 127.0.0.1]
     #[arg(long, env = "TORII_GLOBAL_ADDRESS", value_name = "IP")]
     pub address: Option<IpAddr>,
     /// IP address that the ports are opened on when the node's own one leads there, e.g. 0.0.0.0 behind an address that stays

@@ -53,7 +53,7 @@ pub struct ZoneFlags {
     /// Where the zone keeps its durable copy and its own resources [default: ~/.local/share/torii/zone-ZONE]
     #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "FOLDER")]
     pub data_dir: Option<PathBuf>,
-    /// IP address that every port of the zone listens on [default: 127.0.0.1]
+    /// IP address that the zone listens on; diagnostics have --diagnostics-address, and --http stays on loopback [default: 127.0.0.1]
     #[arg(long, env = "TORII_ZONE_ADDRESS", value_name = "IP")]
     pub address: Option<IpAddr>,
     /// More names or addresses that proxies and clients reach the zone by, for its certificate
