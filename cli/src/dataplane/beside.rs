@@ -57,7 +57,7 @@ impl Beside {
         let presence = Arc::new(Presence {
             beat: Mutex::new(beat.ok()),
             servers: watch::Sender::new(name_servers()),
-            answers: offer.server.is_some(),
+            dns: offer.server.as_ref().and_then(|server| server.port().ok()),
             outbound: offer.outbound,
         });
         let (mut answered, mut following) = (None, None);
@@ -114,15 +114,35 @@ struct Presence {
     beat: Mutex<Option<Beat>>,
     /// The machine's own servers as they are now.
     servers: watch::Sender<Vec<SocketAddr>>,
-    answers: bool,
+    /// Port for questions; `None`: it answers none.
+    dns: Option<u16>,
     outbound: Option<u16>,
+}
+
+/// The rules' answer to a beat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct BeatReceipt {
+    heard: Heard,
+    /// Port that they lead connections to, where that is not the proxy's.
+    other_outbound: Option<u16>,
+    /// The same for questions.
+    other_dns: Option<u16>,
+}
+
+impl BeatReceipt {
+    /// Rules that fit the proxy.
+    const FITTING: Self = Self {
+        heard: Heard::Yes,
+        other_outbound: None,
+        other_dns: None,
+    };
 }
 
 impl Presence {
     /// Tells the machine's rules, which forget, and looks which servers the machine has: another network brings others.
     async fn keep(self: Arc<Self>) {
         // As if there were rules: that there are none is told at once.
-        let mut led = Heard::Yes;
+        let mut last = BeatReceipt::FITTING;
         loop {
             let now = name_servers();
             self.servers.send_if_modified(|servers| {
@@ -130,11 +150,10 @@ impl Presence {
                 *servers = now;
                 changed
             });
-            if let Some(heard) = self.tell()
-                && std::mem::replace(&mut led, heard) != heard
-                && self.outbound.is_some()
+            if let Some(receipt) = self.tell()
+                && std::mem::replace(&mut last, receipt) != receipt
             {
-                say(heard);
+                self.say(receipt);
             }
             tokio::time::sleep(Beat::EVERY).await;
         }
@@ -168,16 +187,57 @@ impl Presence {
         self.tell();
     }
 
-    /// `None`: it has left.
-    fn tell(&self) -> Option<Heard> {
+    /// Tells the rules that the proxy lives, as far as they lead to its ports: nobody would be at others. `None`: it has left.
+    fn tell(&self) -> Option<BeatReceipt> {
         let beat = self.beat();
         let beat = beat.as_ref()?;
-        if self.outbound.is_some_and(is_listened_on) {
+        let other_outbound = self
+            .outbound
+            .and_then(|own| beat.other_port_of_connections(own));
+        let other_dns = self.dns.and_then(|own| beat.other_port_of_questions(own));
+        if other_outbound.is_none() && self.outbound.is_some_and(is_listened_on) {
             beat.takes_connections();
         }
         // Without a server for questions nobody's are taken.
+        let answers = self.dns.is_some() && other_dns.is_none();
         let servers = self.servers.borrow();
-        Some(beat.answers_questions(if self.answers { &servers } else { &[] }))
+        let heard = beat.answers_questions(if answers { &servers } else { &[] });
+        Some(BeatReceipt {
+            heard,
+            other_outbound,
+            other_dns,
+        })
+    }
+
+    /// Says whether rules lead applications here from now on: whoever loads a firewall anew may have taken them away.
+    fn say(&self, receipt: BeatReceipt) {
+        if let Some((own, other)) = self.outbound.zip(receipt.other_outbound) {
+            tracing::warn!(
+                "this machine's rules lead connections to port {other}, and this proxy takes them on {own}: they go past the mesh, or \
+                 nowhere with --fail-closed; give the Dataplane `redirectPortOutbound: {other}`, or run `torii install \
+                 transparent-proxy` once more, with --redirect-outbound-port {own}"
+            );
+        }
+        if let Some((own, other)) = self.dns.zip(receipt.other_dns) {
+            tracing::warn!(
+                "this machine's rules lead questions for names to port {other}, and this proxy answers on {own}: names of the mesh are \
+                 not found, and none at all with --fail-closed; start it with --dns-port {other}, or run `torii install \
+                 transparent-proxy` once more, with --redirect-dns-port {own}"
+            );
+        }
+        if self.outbound.is_none() {
+            return;
+        }
+        if receipt == BeatReceipt::FITTING {
+            tracing::info!("rules of this machine lead applications to this proxy");
+        } else if receipt.heard == Heard::No {
+            tracing::warn!(
+                user = rustix::process::geteuid().as_raw(),
+                "no rules of this machine lead applications to a proxy of this user: `torii install transparent-proxy \
+                 --user USER` makes them, and the proxy has to run as the user that they name, who cannot be root \
+                 (`sudo -u USER torii dp run …`)"
+            );
+        }
     }
 
     fn leave(&self) {
@@ -189,18 +249,6 @@ impl Presence {
     fn beat(&self) -> std::sync::MutexGuard<'_, Option<Beat>> {
         // Only whole values are put in.
         self.beat.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Says whether rules lead applications here from now on: whoever loads a firewall anew may have taken them away.
-fn say(heard: Heard) {
-    match heard {
-        Heard::Yes => tracing::info!("rules of this machine lead applications to this proxy"),
-        Heard::No => tracing::warn!(
-            user = rustix::process::geteuid().as_raw(),
-            "no rules of this machine lead applications to a proxy of this user: `torii install transparent-proxy \
-             --user USER` makes them"
-        ),
     }
 }
 
@@ -278,7 +326,7 @@ mod tests {
         let presence = Arc::new(Presence {
             beat: Mutex::new(None),
             servers: watch::Sender::new(Vec::new()),
-            answers: true,
+            dns: Some(15053),
             outbound: Some(port),
         });
         let (known, of_envoy) = watch::channel(None);

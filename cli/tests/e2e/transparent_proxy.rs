@@ -217,12 +217,13 @@ async fn reach_names() {
     let ca = folder.path().join("ca.crt");
     std::fs::write(&ca, &zone.ca).unwrap();
 
-    let install = || {
+    let install = |flags: &[&str]| {
         let mut install = Command::new(binary());
         install.args(["install", "transparent-proxy", "--user", "daemon"]);
+        install.args(flags);
         said(install).unwrap()
     };
-    install();
+    install(&[]);
     // There is a network before there is a proxy.
     assert_eq!(address("example.com"), "192.0.2.1");
     let mut proxy = proxy();
@@ -261,8 +262,33 @@ async fn reach_names() {
     flush.args(["flush", "ruleset"]);
     said(flush).unwrap();
     logged("no rules of this machine lead applications").await;
-    install();
+    logged("has to run as the user that they name").await;
+    install(&[]);
     logged("rules of this machine lead applications to this proxy").await;
+
+    // Rules that lead to other ports do not take this proxy for theirs. A warning comes after the beat that it is about.
+    let alive = || {
+        let mut list = Command::new("nft");
+        list.args(["list", "set", "inet", "torii", "alive"]);
+        said(list).unwrap()
+    };
+    let [connections, questions] = ["0x00000000", "0x00000001"];
+    install(&["--redirect-outbound-port=15002"]);
+    logged("connections to port 15002, and this proxy takes them on 15001").await;
+    assert!(!alive().contains(connections), "{}", alive());
+    assert_eq!(address("backend.mesh"), "240.0.0.2");
+    install(&["--redirect-dns-port=15054"]);
+    logged("names to port 15054, and this proxy answers on 15053").await;
+    assert!(!alive().contains(questions), "{}", alive());
+    assert_eq!(address("example.com"), "192.0.2.1");
+    assert!(reach("http://240.0.0.2/").contains("hello"));
+    install(&[]);
+    wait_until("the name is reached again", DEADLINE, || async {
+        let answer = reach("http://backend.mesh/");
+        answer.contains("hello").then_some(()).ok_or(answer)
+    })
+    .await
+    .unwrap();
 
     // However it ends, others go on resolving names.
     proxy.0.kill().unwrap();

@@ -8,7 +8,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use crate::led_to_the_proxy;
-use crate::rules::{ANSWERS_QUESTIONS, HEARD, LEAVES, SPARES_IPV6, TAKES_CONNECTIONS};
+use crate::rules::{
+    ANSWERS_QUESTIONS, HEARD, LEAVES, PORT_OF_CONNECTIONS, PORT_OF_QUESTIONS, SPARES_IPV6,
+    TAKES_CONNECTIONS,
+};
 
 /// Anything of this machine: rules look at the port.
 const HERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
@@ -60,6 +63,16 @@ impl Beat {
         self.about(servers, ANSWERS_QUESTIONS)
     }
 
+    /// Returns the port that the rules lead connections to, if it is not the proxy's `own`. The proxy must not say that it takes them then.
+    pub fn other_port_of_connections(&self, own: u16) -> Option<u16> {
+        self.other_port(PORT_OF_CONNECTIONS, own)
+    }
+
+    /// Returns the port that the rules lead questions to, if it is not the proxy's `own`. The proxy must not say that it answers them then.
+    pub fn other_port_of_questions(&self, own: u16) -> Option<u16> {
+        self.other_port(PORT_OF_QUESTIONS, own)
+    }
+
     /// Whether the rules know that this address is for names: then they refuse what goes there past the proxy. Where they do not, an empty
     /// packet leaves for it.
     pub fn refuses(&self, name: IpAddr) -> bool {
@@ -91,13 +104,38 @@ impl Beat {
         heard
     }
 
-    fn say(&self, mut to: SocketAddr, what: u16) -> Heard {
+    /// Rules only say yes or no, so their port is found by halving. Those that say nothing about it have no other.
+    fn other_port(&self, sign: u16, own: u16) -> Option<u16> {
+        let is_between = |first: u16, last: u16| {
+            let ports = [first.to_be_bytes(), last.to_be_bytes()];
+            self.send(HERE, sign, ports.as_flattened()) == Heard::Yes
+        };
+        let (mut first, mut last) = (0, u16::MAX);
+        if is_between(own, own) || !is_between(first, last) {
+            return None;
+        }
+        while first < last {
+            let middle = first.midpoint(last);
+            match is_between(first, middle) {
+                true => last = middle,
+                false => first = middle + 1,
+            }
+        }
+        // The rules may have been replaced meanwhile.
+        (first != own && is_between(first, first)).then_some(first)
+    }
+
+    fn say(&self, to: SocketAddr, what: u16) -> Heard {
+        self.send(to, what, &[])
+    }
+
+    fn send(&self, mut to: SocketAddr, what: u16, body: &[u8]) -> Heard {
         to.set_port(what);
         let socket = match to {
             SocketAddr::V4(_) => Some(&self.v4),
             SocketAddr::V6(_) => self.v6.as_ref(),
         };
-        let sent = socket.map(|socket| socket.send_to(&[], to));
+        let sent = socket.map(|socket| socket.send_to(body, to));
         match sent {
             Some(Err(error)) if error.kind() == io::ErrorKind::PermissionDenied => Heard::Yes,
             _ => Heard::No,

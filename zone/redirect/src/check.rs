@@ -104,8 +104,9 @@ pub fn check(redirection: &Redirection, machine: &LocalMachine) -> Vec<Concern> 
     if !others.is_empty() {
         let ports = listed(&others).replace(' ', "");
         advice(format!(
-            "what comes from outside to port {ports} is for another proxy of this machine, and would come to the one beside the \
-             application: spare it with --exclude-inbound-ports {ports}"
+            "what comes from outside to port {ports} would come to the proxy beside the application, whose user listens there: \
+             if that is this proxy's own redirectPortOutbound, say it with --redirect-outbound-port; if it is for another proxy of \
+             this machine, spare it with --exclude-inbound-ports {ports}"
         ));
     }
     if machine.resolved && redirection.questions != Questions::None {

@@ -56,7 +56,7 @@ pub enum RedirectError {
 /// Why it is not there. The machine is as it was before.
 pub fn install(redirection: &Redirection) -> Result<(), RedirectError> {
     let listing = listing()?.unwrap_or_default();
-    let rules = redirection.rules() + &notes(&listing);
+    let rules = redirection.rules() + &notes(&listing, redirection);
     let added = redirection.ipv6 && redirection.inbound.is_some() && own_ipv6("add")?;
     let applied = nft(&["-f", "-"], &rules).and_then(understood);
     if applied.is_err() && added {

@@ -24,6 +24,10 @@ pub(crate) const ANSWERS_QUESTIONS: u16 = 15057;
 pub(crate) const LEAVES: u16 = 15058;
 /// Sign that asks whether IPv6 stays as it is: noted only where that is so.
 pub(crate) const SPARES_IPV6: u16 = 15059;
+/// Sign that asks whether connections are led to a port between the two that the packet has: dropped only where that is so.
+pub(crate) const PORT_OF_CONNECTIONS: u16 = 15060;
+/// Sign that asks the same about questions.
+pub(crate) const PORT_OF_QUESTIONS: u16 = 15061;
 /// Timeout of a note: some beats may be late on a busy machine.
 const NOTED: &str = "10s";
 /// Timeout of a note after the proxy has said that it leaves.
@@ -190,7 +194,17 @@ impl Redirection {
         let proxy = self.proxy;
         let last = if self.ipv6 { LEAVES } else { SPARES_IPV6 };
         let told = format!("meta skuid {proxy} udp dport {HEARD}-{last} goto signs");
-        chain(text, "tell", "filter hook output priority -310", &[told]);
+        // The two ports are the first four bytes behind the header of UDP.
+        let between = |sign: u16, port: u16| {
+            format!(
+                "meta skuid {proxy} udp dport {sign} @th,64,16 <= {port} @th,80,16 >= {port} drop"
+            )
+        };
+        let mut rules = vec![told, between(PORT_OF_CONNECTIONS, self.outbound)];
+        if self.questions != Questions::None {
+            rules.push(between(PORT_OF_QUESTIONS, self.dns));
+        }
+        chain(text, "tell", "filter hook output priority -310", &rules);
     }
 
     /// A question of the proxy's may have the port that an application's had a moment ago: connection tracking would take it for that one, and
@@ -331,8 +345,17 @@ fn words<T: ToString>(all: &[T]) -> String {
 }
 
 /// Returns what the proxy has told lately, from a listing of the table: lines to put behind [`Redirection::rules`], so that
-/// nobody takes it for dead until it tells again.
-pub(crate) fn notes(listing: &str) -> String {
+/// nobody takes it for dead until it tells again. Notes about a port that the next rules do not lead to are left out.
+pub(crate) fn notes(listing: &str, next: &Redirection) -> String {
+    let stays = |note: &&str| {
+        let is_of_connections = note.starts_with("0x00000000");
+        let port = if is_of_connections {
+            next.outbound
+        } else {
+            next.dns
+        };
+        listing.contains(&format!("redirect to :{port}\n"))
+    };
     let mut lines = String::new();
     for set in ["alive", "servers4", "servers6"] {
         let body = listing.split_once(&format!("\tset {set} {{"));
@@ -344,7 +367,7 @@ pub(crate) fn notes(listing: &str) -> String {
         let noted = elements
             .map(str::trim)
             .filter(|one| one.contains("expires"));
-        let noted: Vec<&str> = noted.collect();
+        let noted: Vec<&str> = noted.filter(stays).collect();
         if !noted.is_empty() {
             let _ = writeln!(
                 lines,
@@ -397,12 +420,13 @@ mod tests {
         let listing = "table inet torii {\n\tset alive {\n\t\ttype mark\n\t\telements = { 0x00000000 timeout 10s expires 9s968ms,\n\
                        \t\t\t     0x00000001 timeout 10s expires 9s }\n\t}\n\n\tset servers4 {\n\t\telements = { 10.1.1.1, 10.1.1.2 \
                        timeout 10s expires 5s }\n\t}\n\n\tset servers6 {\n\t\ttype ipv6_addr\n\t}\n}\n";
+        let listing = &format!("{listing}redirect to :15053\nredirect to :15001\n");
         assert_eq!(
-            notes(listing),
+            notes(listing, &usual()),
             "add element inet torii alive { 0x00000000 timeout 10s expires 9s968ms, 0x00000001 timeout 10s expires 9s }\n\
              add element inet torii servers4 { 10.1.1.2 timeout 10s expires 5s }\n"
         );
-        assert_eq!(notes(""), "");
+        assert_eq!(notes("", &usual()), "");
     }
 
     #[test]

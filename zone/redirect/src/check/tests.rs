@@ -247,6 +247,7 @@ fn ports_of_other_proxies_are_named() {
         !obstacle && advice.ends_with("--exclude-inbound-ports 8080,10001"),
         "{advice}"
     );
+    assert!(advice.contains("--redirect-outbound-port"), "{advice}");
     usual.inbound = None;
     assert_eq!(check(&usual, &shared), []);
 }

@@ -156,6 +156,61 @@ fn a_proxy_knows_that_ipv6_does_not_come_to_it() {
 }
 
 #[test]
+fn a_proxy_knows_which_other_ports_the_rules_have() {
+    in_a_network("a_proxy_knows_which_other_ports_the_rules_have", || {
+        let others = || {
+            let beat = Beat::new().unwrap();
+            (
+                beat.other_port_of_connections(OUTBOUND),
+                beat.other_port_of_questions(DNS),
+            )
+        };
+        assert_eq!(as_user(PROXY, others), (None, None), "there are no rules");
+        for (outbound, dns, questions, open, found) in [
+            (OUTBOUND, DNS, Questions::Own, true, (None, None)),
+            (15002, DNS, Questions::Own, true, (Some(15002), None)),
+            (OUTBOUND, 15054, Questions::All, true, (None, Some(15054))),
+            (OUTBOUND, 15054, Questions::None, true, (None, None)),
+            (65535, 1, Questions::Own, false, (Some(65535), Some(1))),
+        ] {
+            install(&Redirection {
+                outbound,
+                dns,
+                questions,
+                open,
+                ..redirection()
+            })
+            .unwrap();
+            assert_eq!(as_user(PROXY, others), found);
+            assert_eq!(as_user(APPLICATION, others), (None, None));
+        }
+    });
+}
+
+#[test]
+fn rules_with_another_port_forget_that_a_proxy_lives() {
+    in_a_network("rules_with_another_port_forget_that_a_proxy_lives", || {
+        everybody();
+        for (outbound, dns, answers) in [
+            (15002, DNS, ["world", "proxy"]),
+            (OUTBOUND, 15054, ["proxy", "world"]),
+        ] {
+            install(&redirection()).unwrap();
+            as_user(PROXY, tell);
+            install(&Redirection {
+                outbound,
+                dns,
+                ..redirection()
+            })
+            .unwrap();
+            let connection = application(&format!("{WORLD}:80"));
+            let name = question(APPLICATION, &format!("{WORLD}:53"));
+            assert_eq!([connection, name], answers);
+        }
+    });
+}
+
+#[test]
 fn a_machine_is_led_to_a_proxy_as_long_as_it_lives() {
     in_a_network("a_machine_is_led_to_a_proxy_as_long_as_it_lives", || {
         everybody();
