@@ -18,7 +18,7 @@ use super::{Plane, PlaneError};
 /// Time by which a key may come into force later than it says that it was made: it has to be stored, and clocks differ.
 const SLACK: SignedDuration = SignedDuration::from_mins(1);
 
-/// One key. Its serial alone would not tell it from that of a mesh that had the same name before.
+/// A key. Its serial alone would not tell it from that of a mesh that had the same name before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ProxyKey {
     serial: u64,

@@ -165,7 +165,7 @@ async fn a_zone_whose_proxies_have_all_died_is_not_offered_to_others_for_ever() 
     zone.end().await;
 }
 
-/// It has no inbounds that could be taken out of use: only its mark changes, which makes no batch, and the engine never heard of it.
+/// A gateway has no inbounds that could be taken out of use: only its mark changes, which makes no batch, and the engine never heard of it.
 #[tokio::test]
 async fn a_gateway_that_is_open_to_all_meshes_is_not_offered_while_it_is_lost() {
     const OPEN: &str = "{type: MeshGateway, name: open, selectors: [{match: {kuma.io/service: edge}}], conf: {listeners: [{port: \
