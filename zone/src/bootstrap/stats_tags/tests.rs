@@ -84,7 +84,8 @@ fn sorted(line: &str) -> Option<String> {
     Some(format!("{name} {}", tags.join(",")))
 }
 
-/// Returns each statistic that an Envoy with these tags has, without its value, once some of gRPC are there.
+/// Returns each statistic that an Envoy with these tags has, without its value, once those are there that come last: of gRPC, and of its
+/// worker's watchdog.
 async fn statistics(envoy: &Path, tags: &Value) -> BTreeSet<String> {
     let folder = tempfile::tempdir().unwrap();
     let [config, address] = ["bootstrap.json", "address"].map(|name| folder.path().join(name));
@@ -109,10 +110,8 @@ async fn statistics(envoy: &Path, tags: &Value) -> BTreeSet<String> {
         let text = String::from_utf8(body.into()).ok()?;
         let lines = text.lines().filter(|line| !line.starts_with('#'));
         let found: BTreeSet<String> = lines.filter_map(sorted).collect();
-        found
-            .iter()
-            .any(|line| line.contains("status=\"14\""))
-            .then_some(found)
+        let has = |words: &str| found.iter().any(|line| line.contains(words));
+        (has("status=\"14\"") && has("watchdog_mega_miss envoy_worker_id")).then_some(found)
     };
     let started = Instant::now();
     while started.elapsed() < Duration::from_secs(60) {
@@ -121,7 +120,7 @@ async fn statistics(envoy: &Path, tags: &Value) -> BTreeSet<String> {
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    panic!("no statistics of gRPC within a minute");
+    panic!("no statistics of gRPC or of a worker within a minute");
 }
 
 #[tokio::test]
@@ -131,7 +130,6 @@ async fn a_real_envoy_finds_the_same_tags_as_with_kumas_regexes() {
     };
     let (ours, kumas) = (all(), written(&KUMAS));
     let (ours, kumas) = tokio::join!(statistics(&envoy, &ours), statistics(&envoy, &kumas));
-    // An Envoy has some statistics only after a while.
     let differ = ours.symmetric_difference(&kumas);
     assert_eq!(differ.collect::<Vec<_>>(), Vec::<&String>::new());
     for tag in ["name", "kafka_name", "kafka_type", "worker", "listener"] {
