@@ -183,8 +183,21 @@ impl AddressLeases {
                 before.any(|other| other.contains(one))
             };
             let inside = self.all(name).filter(move |one| network.contains(one));
-            inside.filter(move |one| !is_told(one))
+            inside.filter(move |one| !is_told(one) && !self.is_only_kept(*one))
         })
+    }
+
+    /// Whether the global only keeps an address from others. It leads nowhere until the global has heard that its name is back: a zone that is
+    /// cut off would use it on the very day on which it is given to another.
+    fn is_only_kept(&self, address: Ipv4Addr) -> bool {
+        let is_over = |lease: &AddressLease| lease.unused_since.is_some() && !lease.lingers;
+        Allotter::Global.gives(address) && self.get(address).is_some_and(is_over)
+    }
+
+    /// Whether a name has an address of the global's that leads to it, so that a zone need not give it one.
+    pub fn is_served_by_global(&self, name: &str) -> bool {
+        let mut all = self.all(name);
+        all.any(|address| Allotter::Global.gives(address) && !self.is_only_kept(address))
     }
 
     /// The same with the IPv6 addresses, each behind that which it comes from.

@@ -50,7 +50,7 @@ impl Keeper for ZoneNames {
         let follows = own.is_none() && local::mark(view).is_some();
         let mut without = BTreeSet::new();
         let need = |name: &Arc<str>, leases: &AddressLeases| {
-            if own.is_none() && leases.has(Allotter::Global, name) {
+            if own.is_none() && leases.is_served_by_global(name) {
                 waiting.remove(name);
                 return AddressNeed::No;
             }

@@ -164,7 +164,7 @@ impl Zone {
         let names: Used = self.known.union(&self.used).cloned().collect();
         let alone = names
             .iter()
-            .filter(|name| !self.leases.has(Allotter::Global, name));
+            .filter(|name| !self.leases.is_served_by_global(name));
         let alone = alone.cloned().collect();
         for (address, lease) in self.leases.settle(Allotter::ALONE, &alone, now).changes {
             self.leases.put(address, lease);
@@ -198,6 +198,24 @@ fn event() -> impl Strategy<Value = Event> {
         1 => Just(Event::Restore),
         1 => Just(Event::Depose),
     ]
+}
+
+#[test]
+fn a_name_that_comes_back_where_the_global_is_away_does_not_take_an_address_that_is_about_to_be_free()
+ {
+    let mut world = World::new();
+    for event in [
+        Event::Begin(0, 6),
+        Event::End(0, 6),
+        Event::Pass(29 * 24),
+        Event::Cut(2),
+        Event::Begin(2, 6),
+        Event::Begin(2, 7),
+        Event::Pass(24),
+        Event::Join(2),
+    ] {
+        world.apply(&event);
+    }
 }
 
 proptest! {
