@@ -110,9 +110,11 @@ class Cluster:
             "--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file=accounts.crt",
             "--service-account-signing-key-file=accounts.key", "--allow-privileged", *flags]
         self.start_api()
+        # The node is never taken for lost. After an API server was away, the controllers may see its old heartbeat before it can send a new
+        # one: then they take all of its pods out of their Services for a moment.
         self.start("kube-controller-manager", "--kubeconfig=kubeconfig", "--service-account-private-key-file=accounts.key",
                    "--root-ca-file=apiserver.crt", "--leader-elect=false", "--secure-port=0", "--kube-api-qps=500",
-                   "--kube-api-burst=1000", "--horizontal-pod-autoscaler-sync-period=1s")
+                   "--kube-api-burst=1000", "--horizontal-pod-autoscaler-sync-period=1s", "--node-monitor-grace-period=1h")
 
     def start_api(self):
         self.start("kube-apiserver", *self.api_flags)
