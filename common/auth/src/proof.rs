@@ -331,8 +331,7 @@ impl ZoneProxyToken {
     ) -> Result<Self, TokenError> {
         let (claims, credential) = token::verified::<ZoneClaims>(token, ring, &Family::Zone, now)?;
         // That of a control plane is good for no proxy.
-        let ingress = claims.check(zone, ZoneScope::Ingress);
-        ingress.or_else(|error| claims.check(zone, ZoneScope::Egress).map_err(|_| error))?;
+        claims.check_any_proxy(zone)?;
         Ok(Self {
             zone: Arc::from(zone),
             claims: Arc::new(claims),

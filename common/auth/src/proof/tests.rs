@@ -129,3 +129,22 @@ fn an_ingress_proves_itself_with_a_token_of_its_zone_for_ingresses() {
         assert_eq!(verify(zone, &[scope]).unwrap_err().word(), word, "{scope}");
     }
 }
+
+#[test]
+fn an_egress_with_the_wrong_token_is_told_which_one_to_make() {
+    let ring = ring(&[(Family::Zone, &KEY)], "");
+    for (zone, scope, advice) in [
+        ("west", "egress", "--zone east --scope egress`"),
+        ("west", "ingress", "--zone east --scope ingress`"),
+        ("east", "cp", "`--scope egress` for a ZoneEgress"),
+    ] {
+        let claims = ZoneClaims {
+            zone: zone.to_owned(),
+            scope: vec![scope.to_owned()],
+        };
+        let token = token::issue(&claims, &KEY, 1, now(), HOUR).unwrap();
+        let error = ProxyToken::verify(&token, "east", &ring, now()).unwrap_err();
+        assert!(error.to_string().contains(advice), "{error}");
+        assert!(error.is_forbidden());
+    }
+}

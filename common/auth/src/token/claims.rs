@@ -221,7 +221,7 @@ impl ZoneClaims {
     /// # Errors
     /// [`TokenError::WrongScope`] or [`TokenError::WrongZone`].
     pub fn check(&self, zone: &str, scope: ZoneScope) -> Result<(), TokenError> {
-        if !self.scope.iter().any(|has| has == scope.as_str()) {
+        if !self.has(scope) {
             return Err(TokenError::WrongScope {
                 needed: scope.as_str(),
                 scopes: self.scope.clone(),
@@ -232,9 +232,25 @@ impl ZoneClaims {
             return Err(TokenError::WrongZone {
                 token: self.zone.clone(),
                 zone: zone.to_owned(),
+                needed: scope.as_str(),
             });
         }
         Ok(())
+    }
+
+    /// Whether the token is for an ingress or an egress of `zone`.
+    pub(crate) fn check_any_proxy(&self, zone: &str) -> Result<(), TokenError> {
+        let mut scopes = [ZoneScope::Ingress, ZoneScope::Egress].into_iter();
+        match scopes.find(|scope| self.has(*scope)) {
+            Some(scope) => self.check(zone, scope),
+            None => Err(TokenError::NoProxyScope {
+                scopes: self.scope.clone(),
+            }),
+        }
+    }
+
+    fn has(&self, scope: ZoneScope) -> bool {
+        self.scope.iter().any(|has| has == scope.as_str())
     }
 }
 

@@ -135,13 +135,15 @@ pub enum TokenError {
     },
     /// A zone with the token of another.
     #[error(
-        "the token is of zone `{token}`, not of `{zone}`: use `torii generate zone-token --zone {zone}`"
+        "the token is of zone `{token}`, not of `{zone}`: use `torii generate zone-token --zone {zone} --scope {needed}`"
     )]
     WrongZone {
         /// In the token.
         token: String,
         /// Zone that sent it.
         zone: String,
+        /// Scope that it needs.
+        needed: &'static str,
     },
     /// A zone token for other uses.
     #[error(
@@ -150,6 +152,15 @@ pub enum TokenError {
     WrongScope {
         /// Scope that it needs.
         needed: &'static str,
+        /// Scopes that it has.
+        scopes: Vec<String>,
+    },
+    /// A zone token for no proxy, shown by one of which it is not known yet what it is.
+    #[error(
+        "the zone token has the scopes {scopes:?}, and is for no proxy: make one with `--scope ingress` for a ZoneIngress, with \
+         `--scope egress` for a ZoneEgress"
+    )]
+    NoProxyScope {
         /// Scopes that it has.
         scopes: Vec<String>,
     },
@@ -241,7 +252,7 @@ impl TokenError {
             Self::NotYetValid { .. } => "token of the future",
             Self::Revoked { .. } => "revoked token",
             Self::WrongZone { .. } => "token of another zone",
-            Self::WrongScope { .. } => "token of another scope",
+            Self::WrongScope { .. } | Self::NoProxyScope { .. } => "token of another scope",
             Self::WrongMesh { .. } => "token of another mesh",
             Self::WrongName { .. } => "token of another proxy",
             Self::WrongType { .. } => "token of another type",
@@ -265,6 +276,7 @@ impl TokenError {
             | Self::Revoked { .. } => false,
             Self::WrongZone { .. }
             | Self::WrongScope { .. }
+            | Self::NoProxyScope { .. }
             | Self::WrongMesh { .. }
             | Self::WrongName { .. }
             | Self::WrongType { .. }
