@@ -207,6 +207,8 @@ pub struct EgressView {
 pub struct EgressMesh {
     /// The egress as a proxy of the mesh, which it is for those who connect to what is outside.
     pub own: SidecarView,
+    /// Whether the zone has proxies of the mesh: its key comes with them (decision 029).
+    pub has_proxies: bool,
     /// In order of name.
     pub services: Vec<EgressService>,
 }

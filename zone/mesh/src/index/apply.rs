@@ -62,7 +62,7 @@ impl Index {
             .meshes
             .entry(name.clone())
             .or_insert_with(|| MeshIndex::new(name));
-        let open_changes = mesh.open_changes();
+        let (open_changes, had_proxies) = (mesh.open_changes(), mesh.has_proxies());
         let stand_in = resource
             .zip(self.stand_ins.get(key))
             .map(|(now, spec)| Resource {
@@ -71,6 +71,7 @@ impl Index {
             });
         let read = mesh.apply(key, resource, stand_in.as_ref(), touched);
         let opened = mesh.open_changes() != open_changes;
+        let first_or_last = mesh.has_proxies() != had_proxies && mesh.tables().settings().egress();
         let mut named = mesh.take_name_changes();
         let ca = mesh.ca();
         for moved in mesh.take_moves() {
@@ -98,6 +99,9 @@ impl Index {
                 // Clients ask them for what is elsewhere by the tags that names are made of, whoever has those.
                 self.touch_egresses(touched);
             }
+        }
+        if first_or_last {
+            self.touch_egresses(touched);
         }
         if opened {
             for index in self.meshes.values() {

@@ -45,6 +45,7 @@ impl MeshIndex {
             Some(EgressService { name, asked })
         });
         Some(EgressMesh {
+            has_proxies: self.has_proxies(),
             services: services.collect(),
             own: SidecarView {
                 proxy: Arc::new(SidecarProxy {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_mesh::{AbsentSecrets, EgressView};
-use torii_resource::tags::SERVICE;
+use torii_mesh::{AbsentSecrets, EgressMesh, EgressView, Reach};
+use torii_resource::tags::{SERVICE, ZONE};
 use torii_resource::{ResourceKey, kinds};
 
 use crate::egress::way_out;
@@ -72,8 +72,9 @@ pub fn render_egress(
                         part: &name,
                         resource: &ResourceKey::of::<kinds::Mesh>("", own),
                     };
-                    let reason = "the egress has no certificate of the mesh yet: nobody reaches what is outside until it has";
-                    report.error(place, "mtls.backends", reason);
+                    if let Some(reason) = missed_certificate(mesh, &client.reach, &service.name) {
+                        report.error(place, "mtls.backends", reason);
+                    }
                 } else if let Some(out) = way_out(
                     &view.proxy,
                     (mesh, client),
@@ -114,4 +115,20 @@ pub fn render_egress(
         errors,
         notes,
     }
+}
+
+/// Reason why the certificate of a mesh is missed for a service outside; none: nobody would come here for it.
+fn missed_certificate(mesh: &EgressMesh, reach: &Reach, service: &str) -> Option<String> {
+    if mesh.has_proxies {
+        let reason = "the egress has no certificate of the mesh yet: nobody reaches what is outside until it has";
+        return Some(reason.to_owned());
+    }
+    // Other zones come for what is tagged with this one.
+    let mut externals = reach.externals.get(service)?.services.iter();
+    let tagged = externals.find(|one| one.tags.get(ZONE).is_some())?;
+    Some(format!(
+        "nobody reaches {}, which is tagged with this zone: the egress has no certificate of the mesh, whose key goes only where its \
+         proxies are; run one here, or name this and all other zones of the mesh in its label torii.io/zones",
+        tagged.key
+    ))
 }

@@ -198,3 +198,31 @@ fn envoy_takes_what_an_egress_gets() {
     let Some(envoy) = envoy() else { return };
     assert_accepted(&envoy, "egress", &egress().parts);
 }
+
+/// The key of a mesh goes where its proxies are (decision 029).
+#[test]
+fn a_certificate_is_missed_only_where_somebody_needs_the_way_out() {
+    let id = ProxyId::egress("out");
+    let errors = |index: &Index| {
+        let rendered = render_egress(&index.egress(&id).unwrap(), &BTreeMap::new());
+        lines(&rendered.errors).concat()
+    };
+    let of_zone = |zone: &str| {
+        let mut index = Index::new(zone);
+        index.apply(changes(&resources(SITE).0));
+        index
+    };
+    let mut north = of_zone("north");
+    assert_eq!(errors(&north), "");
+    let web = "type: Dataplane\nname: web\nnetworking: {address: 10.0.0.1, inbound: [{port: 80, tags: {kuma.io/service: web}}]}";
+    let web = resources(web).0;
+    assert!(north.apply(changes(&web)).sidecars.contains(&id));
+    assert!(errors(&north).contains("no certificate of the mesh yet"));
+    let gone = web.iter().map(|one| (one.key.clone(), None));
+    assert!(north.apply(gone).sidecars.contains(&id));
+    assert_eq!(errors(&north), "");
+    // Other zones come here for it.
+    let told = errors(&of_zone("east"));
+    assert!(told.contains("ExternalService default/mail"), "{told}");
+    assert!(told.contains("torii.io/zones"), "{told}");
+}
