@@ -241,6 +241,7 @@ mod tests {
                 name: name.into(),
                 unused_since: None,
                 lingers: false,
+                origin: torii_names::NameOrigin::default(),
             };
             lease.resource(address)
         };

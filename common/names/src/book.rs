@@ -12,6 +12,7 @@ use torii_resource::policy::Policy;
 
 use crate::address::Allotter;
 use crate::lease::{self, AddressLeases, AddressSettlement};
+use crate::origin::{NameGiver, NameOrigin};
 use crate::sources::NameSources;
 
 /// Whether a name needs an address of an allotter.
@@ -29,8 +30,8 @@ pub enum AddressNeed {
 #[derive(Debug, Default)]
 pub struct NameBook {
     leases: AddressLeases,
-    /// Number of resources that give each name.
-    given: BTreeMap<Arc<str>, usize>,
+    /// Number of resources that give each name, by giver.
+    given: BTreeMap<(Arc<str>, NameGiver), usize>,
     /// By mesh.
     virtual_outbounds: BTreeMap<String, Vec<Policy<VirtualOutbound>>>,
     /// Names of which something has changed, or that are not yet as they should be.
@@ -71,18 +72,18 @@ impl NameBook {
         }
         let given = |one: Option<&Resource>| one.map(|one| self.given_by(one)).unwrap_or_default();
         let (before, after) = (given(before), given(after));
-        for name in after.difference(&before) {
-            let givers = self.given.entry(name.clone()).or_default();
+        for given @ (name, _) in after.difference(&before) {
+            let givers = self.given.entry(given.clone()).or_default();
             *givers += 1;
             if *givers == 1 {
                 self.open.insert(name.clone());
             }
         }
-        for name in before.difference(&after) {
-            if let Some(givers) = self.given.get_mut(name) {
+        for given @ (name, _) in before.difference(&after) {
+            if let Some(givers) = self.given.get_mut(given) {
                 *givers -= 1;
                 if *givers == 0 {
-                    self.given.remove(name);
+                    self.given.remove(given);
                     self.open.insert(name.clone());
                 }
             }
@@ -90,7 +91,7 @@ impl NameBook {
     }
 
     /// The names of a resource.
-    fn given_by(&self, resource: &Resource) -> BTreeSet<Arc<str>> {
+    fn given_by(&self, resource: &Resource) -> BTreeSet<(Arc<str>, NameGiver)> {
         let mut sources = NameSources::of([resource]);
         let meshes: Vec<_> = sources.meshes().cloned().collect();
         for mesh in meshes {
@@ -99,7 +100,16 @@ impl NameBook {
                 sources.virtual_outbound(policy);
             }
         }
-        sources.names()
+        sources.given().collect()
+    }
+
+    /// Origin of a name; none when nothing gives it.
+    fn origin(&self, name: &Arc<str>) -> Option<NameOrigin> {
+        let given = self.given.range((name.clone(), NameGiver::Service)..);
+        let given = given.take_while(|((other, _), _)| other == name);
+        let mut givers = given.map(|((_, giver), _)| giver.clone()).peekable();
+        givers.peek()?;
+        Some(NameOrigin::of(givers))
     }
 
     /// Number of names that found no free address when they were last looked at: the network is full.
@@ -120,30 +130,31 @@ impl NameBook {
         let (mut unsettled, mut without) = (BTreeSet::new(), Vec::new());
         for name in std::mem::take(&mut self.open) {
             self.homeless.remove(&name);
-            let need = match self.given.contains_key(&name) {
-                true => need(&name, &self.leases),
-                false => AddressNeed::No,
+            let origin = self.origin(&name);
+            let need = match origin {
+                Some(_) => need(&name, &self.leases),
+                None => AddressNeed::No,
             };
-            let used = need == AddressNeed::Yes;
+            let used = origin.filter(|_| need == AddressNeed::Yes);
             let known = settlement.changes.len();
             let again = self
                 .leases
-                .settle_name(of, &name, used, now, &mut settlement);
+                .settle_name(of, &name, used.as_ref(), now, &mut settlement);
             let from = match need {
                 AddressNeed::From(time) => Some(time),
                 AddressNeed::No | AddressNeed::Yes => None,
             };
             self.agenda.put(&name, again.into_iter().chain(from).min());
-            if used && !self.leases.has(of, &name) {
-                without.push(name.clone());
+            if let Some(origin) = used.filter(|_| !self.leases.has(of, &name)) {
+                without.push((name.clone(), origin));
             }
             if settlement.changes.len() != known {
                 unsettled.insert(name);
             }
         }
         // Whose address has become free just now may be another one's at once.
-        for name in without {
-            let has_one = self.leases.allot(of, &name, &mut settlement);
+        for (name, origin) in without {
+            let has_one = self.leases.allot(of, &name, origin, &mut settlement);
             let names = if has_one {
                 &mut unsettled
             } else {

@@ -77,9 +77,10 @@ pub(crate) struct NameClaim {
 }
 
 impl NameClaim {
-    /// The name as DNS has it; none when it cannot.
+    /// The name as DNS has it; none when it cannot, or the mesh must not have it.
     pub(crate) fn canonical(&self) -> Option<Arc<str>> {
-        dns::name(&self.name).map(Arc::from)
+        let name = dns::name(&self.name).filter(|name| !dns::is_local(name));
+        name.map(Arc::from)
     }
 
     /// Whether DNS spells it otherwise. Such a one comes later: a new `Backend` must not get the requests for `backend`.
@@ -128,6 +129,8 @@ pub enum LossReason {
     Shared,
     /// DNS cannot carry it.
     NoName,
+    /// The name is that of the own machine.
+    Local,
     /// A VirtualOutbound gives nothing that it selects a name.
     Template {
         /// A service that it selects.
@@ -147,6 +150,7 @@ impl fmt::Display for LossReason {
             Self::NoName => f.write_str(
                 "DNS cannot carry it: use letters, digits and hyphens, at most 63 between two dots and 253 in all, and no number at the end",
             ),
+            Self::Local => f.write_str("localhost is always the application's own machine: choose another name"),
             Self::Template { service, reason } => {
                 write!(f, "it gives no name to anything, as to {service}: {reason}")
             }
@@ -176,7 +180,11 @@ impl NameDirectory {
         let mut dotted = Vec::new();
         for claim in claims {
             let Some(name) = claim.canonical() else {
-                directory.lose(claim, LossReason::NoName);
+                let reason = match dns::is_local(&claim.name) {
+                    true => LossReason::Local,
+                    false => LossReason::NoName,
+                };
+                directory.lose(claim, reason);
                 continue;
             };
             let ports = &mut directory.names.entry(name.clone()).or_default().ports;

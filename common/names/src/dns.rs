@@ -19,6 +19,12 @@ pub fn stem(host: &str) -> Option<String> {
     name(host).map(|name| name.replace('_', "."))
 }
 
+/// Whether a host is always the machine of whoever asks (RFC 6761).
+pub(crate) fn is_local(host: &str) -> bool {
+    let last = host.trim_end_matches('.').rsplit('.').next();
+    last.is_some_and(|last| last.eq_ignore_ascii_case("localhost"))
+}
+
 /// Longest name, and longest part of one.
 const LONGEST: (usize, usize) = (253, 63);
 

@@ -15,6 +15,7 @@ use torii_resource::kinds::{Config, VIRTUAL_ADDRESS};
 use torii_resource::{Kind as _, Resource, ResourceKey};
 
 use crate::address::Allotter;
+use crate::origin::NameOrigin;
 use crate::range::AddressRanges;
 
 /// Time that the address of a name which nobody uses any more is kept from others. DNS forgets it in half a minute, programs
@@ -37,6 +38,9 @@ pub struct AddressLease {
     /// Whether the name is still told of. An earlier global never says so: then it is not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lingers: bool,
+    /// Origin of the name, which decides who still tells of it.
+    #[serde(default, skip_serializing_if = "NameOrigin::is_service")]
+    pub origin: NameOrigin,
 }
 
 impl AddressLease {
@@ -247,6 +251,13 @@ impl AddressLeases {
         unused && leases.any(|lease| lease.lingers)
     }
 
+    /// Origin of a name, as those of its addresses have it that are used or still told of.
+    pub(crate) fn origin(&self, name: &str) -> NameOrigin {
+        let leases = self.all(name).filter_map(|one| self.get(one));
+        let told = leases.filter(|lease| lease.unused_since.is_none() || lease.lingers);
+        NameOrigin::of(told.flat_map(|lease| lease.origin.givers()))
+    }
+
     /// Name that has the address which a key is about.
     pub fn name(&self, key: &ResourceKey) -> Option<&Arc<str>> {
         Some(&self.get(address(key)?)?.name)
@@ -264,7 +275,7 @@ impl AddressLeases {
         self.by_address.get(&address)
     }
 
-    /// Changes of an allotter's leases when these are all the names that need an address of it.
+    /// Changes of an allotter's leases when these are all the names that need an address of it. Each counts as a service's.
     pub fn settle(
         &self,
         of: Allotter,
@@ -272,36 +283,40 @@ impl AddressLeases {
         now: Timestamp,
     ) -> AddressSettlement {
         let mut settlement = AddressSettlement::default();
+        let origin = NameOrigin::default();
         for name in self.by_name.keys() {
-            let again = self.settle_name(of, name, used.contains(name), now, &mut settlement);
+            let used = used.contains(name).then_some(&origin);
+            let again = self.settle_name(of, name, used, now, &mut settlement);
             settlement.again = settlement.again.into_iter().chain(again).min();
         }
         for name in used.iter().filter(|name| !self.has(of, name)) {
-            self.allot(of, name, &mut settlement);
+            self.allot(of, name, origin.clone(), &mut settlement);
         }
         settlement
     }
 
     /// Adds what is to be changed of the addresses that a name has of an allotter; when that can be something else although nothing
-    /// happens.
+    /// happens. A name that is `used` comes with its origin.
     pub(crate) fn settle_name(
         &self,
         of: Allotter,
         name: &str,
-        used: bool,
+        used: Option<&NameOrigin>,
         now: Timestamp,
         settlement: &mut AddressSettlement,
     ) -> Option<Timestamp> {
         let mut again: Option<Timestamp> = None;
         let own = self.all(name).filter(|address| of.keeps(*address));
         for (address, lease) in own.filter_map(|address| Some((address, self.get(address)?))) {
-            let since = match (used && of.gives(address), lease.unused_since) {
-                (true, _) => None,
-                (false, since) => Some(since.unwrap_or(now)),
+            let (since, origin) = match used.filter(|_| of.gives(address)) {
+                Some(origin) => (None, origin),
+                None => (Some(lease.unused_since.unwrap_or(now)), &lease.origin),
             };
             let mut next = AddressLease {
+                name: lease.name.clone(),
                 unused_since: since,
-                ..lease.clone()
+                lingers: false,
+                origin: origin.clone(),
             };
             let fades = next.fades();
             next.lingers = fades.is_some_and(|end| end > now);
@@ -325,6 +340,7 @@ impl AddressLeases {
         &self,
         of: Allotter,
         name: &Arc<str>,
+        origin: NameOrigin,
         settlement: &mut AddressSettlement,
     ) -> bool {
         let changes = &mut settlement.changes;
@@ -338,6 +354,7 @@ impl AddressLeases {
             name: name.clone(),
             unused_since: None,
             lingers: false,
+            origin,
         };
         changes.extend(address.map(|address| (address, Some(lease))));
         address.is_some()

@@ -9,6 +9,7 @@ mod book;
 mod directory;
 pub mod dns;
 mod lease;
+mod origin;
 mod range;
 mod sources;
 
@@ -17,5 +18,6 @@ pub use book::{AddressNeed, NameBook};
 pub use directory::{KnownName, LossReason, NameDirectory, NameLoss, NameProvider, NameTarget};
 pub use dns::SUFFIX;
 pub use lease::{AddressLease, AddressLeases, AddressSettlement, LINGERING, RETENTION};
+pub use origin::NameOrigin;
 pub use range::{AddressRanges, VipRangeError, VipRanges};
 pub use sources::NameSources;

@@ -17,6 +17,7 @@ use torii_resource::{Kind, Resource, Stamp};
 use crate::directory::{ClaimOrder, LossReason, NameClaim, NameDirectory, NameLoss, NameProvider};
 use crate::dns::{self, SUFFIX};
 use crate::lease::AddressLeases;
+use crate::origin::{NameGiver, NameOrigin};
 
 /// Port of a service's name, whatever port its instances have.
 const HTTP: u16 = 80;
@@ -29,8 +30,8 @@ pub struct NameSources {
     open: BTreeSet<Open>,
     /// Services that nobody has any more, and whose names are still told.
     departed: BTreeSet<Arc<str>>,
-    /// Names that nothing gives any more, and that are still told. VirtualOutbounds say what was behind them.
-    lingering: BTreeSet<Arc<str>>,
+    /// Names that nothing gives any more, and that are still told. VirtualOutbounds that gave them say what was behind them.
+    lingering: BTreeMap<Arc<str>, NameOrigin>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -141,10 +142,13 @@ impl NameSources {
     }
 
     /// A name that nothing gives any more. As that of a service it goes on to lead to nobody, in all meshes; one that a VirtualOutbound
-    /// has given, in the mesh of that.
-    pub fn departed(&mut self, name: &Arc<str>) {
-        self.lingering.insert(name.clone());
-        self.departed.extend(dns::service(name).map(Arc::from));
+    /// has given, in the mesh of that and as long as that is there.
+    pub fn departed(&mut self, name: &Arc<str>, leases: &AddressLeases) {
+        let origin = leases.origin(name);
+        if origin.is_service() {
+            self.departed.extend(dns::service(name).map(Arc::from));
+        }
+        self.lingering.insert(name.clone(), origin);
     }
 
     /// A service that nobody has any more, as long as its name has an address that counts as used: whoever gives addresses away hears
@@ -163,7 +167,8 @@ impl NameSources {
             let (_, given) = VirtualOutbound::name(spec, &tags)?;
             dns::name(&given.ok()?.host)
         });
-        let used = names.filter(|name| leases.is_used(name)).map(Arc::from);
+        let used = names.filter(|name| leases.is_used(name));
+        let used = used.map(|name| (Arc::from(name.as_str()), leases.origin(&name)));
         self.lingering.extend(used);
     }
 
@@ -182,11 +187,15 @@ impl NameSources {
             })
         };
         let gone = leases.used().filter(|name| !given.contains(*name));
-        let gone = gone.filter(|name| {
+        let gone = gone.map(|name| (name.clone(), leases.origin(name)));
+        let gone = gone.filter(|(name, origin)| {
             let mut meshes = self.meshes.values();
-            meshes.any(|mesh| mesh.behind(name).any(|claim| is_known(mesh, &claim)))
+            meshes.any(|mesh| {
+                mesh.behind(name, origin)
+                    .any(|claim| is_known(mesh, &claim))
+            })
         });
-        let gone: Vec<_> = gone.cloned().collect();
+        let gone: Vec<_> = gone.collect();
         self.lingering.extend(gone);
     }
 
@@ -217,9 +226,9 @@ impl NameSources {
             name: Arc::from(name),
             service: Arc::from(service),
             port,
-            // An address needs no name.
+            // An address needs no name, and the own machine keeps the one that it has.
             host: host
-                .filter(|host| host.parse::<IpAddr>().is_err())
+                .filter(|host| host.parse::<IpAddr>().is_err() && !dns::is_local(host))
                 .map(Arc::from),
         });
     }
@@ -278,8 +287,10 @@ impl NameSources {
             departed.map(|service| claim(service, NameProvider::Departed(service.clone())));
         let open = self.open.iter().map(Open::claim);
         let lingering = self.meshes.get(mesh).into_iter();
-        let lingering =
-            lingering.flat_map(|own| self.lingering.iter().flat_map(|name| own.behind(name)));
+        let lingering = lingering.flat_map(|own| {
+            let names = self.lingering.iter();
+            names.flat_map(|(name, origin)| own.behind(name, origin))
+        });
         let losses = self.meshes.get(mesh).map(Mesh::without_names);
         let claims = own.chain(open).chain(departed).chain(lingering);
         NameDirectory::of(claims).with_losses(losses.unwrap_or_default())
@@ -287,9 +298,14 @@ impl NameSources {
 
     /// Every name that needs an address, of all meshes.
     pub fn names(&self) -> BTreeSet<Arc<str>> {
+        self.given().map(|(name, _)| name).collect()
+    }
+
+    /// The same with their givers, each as often as it is given.
+    pub(crate) fn given(&self) -> impl Iterator<Item = (Arc<str>, NameGiver)> {
         let claims = self.meshes.values().flat_map(Mesh::claims);
         let claims = claims.chain(self.open.iter().map(Open::claim));
-        claims.filter_map(|claim| claim.canonical()).collect()
+        claims.filter_map(|claim| Some((claim.canonical()?, NameGiver::of(&claim))))
     }
 
     /// The meshes that have anything of their own.
@@ -330,9 +346,10 @@ impl Mesh {
     }
 
     /// Claims for what a name led to that VirtualOutbounds have given, now that its last instance has gone.
-    fn behind(&self, name: &str) -> impl Iterator<Item = NameClaim> {
-        let policies = self.virtual_outbounds.values();
-        policies.filter_map(|(created, spec)| {
+    fn behind(&self, name: &str, origin: &NameOrigin) -> impl Iterator<Item = NameClaim> {
+        let policies = self.virtual_outbounds.iter();
+        let policies = policies.filter(|(policy, _)| origin.may_be_of(policy));
+        policies.filter_map(|(_, (created, spec))| {
             let given = VirtualOutbound::behind(spec, name)?;
             let service = given.tags.get(SERVICE)?;
             Some(NameClaim {

@@ -161,6 +161,7 @@ fn lease(service: usize) -> Arc<Resource> {
         name: format!("svc-{service}.mesh").into(),
         unused_since: None,
         lingers: false,
+        origin: torii_names::NameOrigin::default(),
     };
     Arc::new(lease.resource(Ipv4Addr::from_bits(0xf000_0001 + number)))
 }

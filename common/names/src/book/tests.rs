@@ -76,7 +76,14 @@ fn check(events: &[Event], rules: &[Resource]) -> Result<(), TestCaseError> {
         }
         let used = NameSources::of(state.values().chain(rules)).names();
         let leases = AddressLeases::of(state.values());
-        let wanted = leases.settle(Allotter::Global, &used, now);
+        let mut wanted = leases.settle(Allotter::Global, &used, now);
+        // Only the book knows origins.
+        wanted.changes.retain(|address, lease| {
+            if let Some(lease) = lease.as_mut().filter(|lease| lease.name.ends_with(".x")) {
+                lease.origin = NameOrigin::of([NameGiver::VirtualOutbound("v".into())]);
+            }
+            lease.as_ref() != leases.get(*address)
+        });
         let found = book.settle(Allotter::Global, now, |_, _| AddressNeed::Yes);
         prop_assert_eq!(found, wanted);
     }
@@ -136,6 +143,7 @@ fn a_name_without_an_address_is_tried_again_when_one_is_free() {
             name: format!("{address}.other").into(),
             unused_since: Some(now),
             lingers: true,
+            origin: NameOrigin::default(),
         };
         lease.resource(address)
     };

@@ -24,6 +24,7 @@ fn a_lease_survives_as_a_resource() {
         name: Arc::from("backend.mesh"),
         unused_since: Some(at(0)),
         lingers: true,
+        origin: NameOrigin::default(),
     };
     let address = Ipv4Addr::new(240, 1, 2, 3);
     let resource = lease.resource(address);
@@ -110,6 +111,7 @@ fn a_name_whose_first_address_is_another_ones_has_the_next() {
         name: Arc::from("other.mesh"),
         unused_since: Some(at(0)),
         lingers: false,
+        origin: NameOrigin::default(),
     };
     leases.put(first, Some(other));
     settle(&mut leases, Allotter::Global, &["a.mesh"], at(1));

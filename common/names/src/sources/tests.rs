@@ -228,8 +228,16 @@ fn the_name_of_a_virtual_outbound_leads_to_nobody_after_its_last_instance() {
         .filter(|one| !one.contains("Dataplane"));
     let mut sources = of(&rules.collect::<Vec<_>>().join("---"));
     let before = lines(&sources, "default");
-    for name in ["web_a.virtual", "elsewhere.example.com"] {
-        sources.departed(&Arc::from(name));
+    let lease = |name: &str| crate::AddressLease {
+        name: Arc::from(name),
+        unused_since: None,
+        lingers: false,
+        origin: NameOrigin::default(),
+    };
+    let mut leases = AddressLeases::default();
+    for (host, name) in [(2, "web_a.virtual"), (3, "elsewhere.example.com")] {
+        leases.put([240, 1, 1, host].into(), Some(lease(name)));
+        sources.departed(&Arc::from(name), &leases);
     }
     let told = lines(&sources, "default");
     let new: Vec<_> = told.iter().filter(|line| !before.contains(line)).collect();
@@ -244,12 +252,6 @@ fn the_name_of_a_virtual_outbound_leads_to_nobody_after_its_last_instance() {
         "it is another mesh's"
     );
     // Nobody has said yet that it is not used any more.
-    let lease = |name: &str| crate::AddressLease {
-        name: Arc::from(name),
-        unused_since: None,
-        lingers: false,
-    };
-    let mut leases = AddressLeases::default();
     leases.put([240, 1, 1, 1].into(), Some(lease("web_b.virtual")));
     for service in ["web_b", "web_c"] {
         sources.just_departed(&Arc::from(service), &leases);
@@ -259,5 +261,26 @@ fn the_name_of_a_virtual_outbound_leads_to_nobody_after_its_last_instance() {
     assert_eq!(
         new,
         ["web_b.virtual:81 service web_b, which nobody has any more"]
+    );
+}
+
+#[test]
+fn localhost_is_never_a_name_of_the_mesh() {
+    let site = SITE
+        .replace("pay.example.com", "localhost")
+        .replace("Default.Mesh", "LocalHost")
+        .replace(".virtual", ".localhost");
+    let sources = of(&site);
+    let (names, told) = (sources.names(), lines(&sources, "default"));
+    let all = format!("{names:?} {told:?}");
+    assert!(!all.contains("localhost"), "{all}");
+    assert!(names.contains("payments.mesh"));
+    // An ExternalService has only said where it is.
+    let directory = sources.directory("default");
+    let losers = directory.losses().iter();
+    let losers: Vec<_> = losers.map(|loss| loss.provider.to_string()).collect();
+    assert_eq!(
+        losers,
+        ["VirtualOutbound by-version", "MeshGateway other/xgw"]
     );
 }

@@ -236,9 +236,11 @@ fn given<'a>(
     match some {
         Some(some) => {
             let lingering = some.names.iter().filter(|name| leases.lingers(name));
-            lingering.for_each(|name| sources.departed(name));
+            lingering.for_each(|name| sources.departed(name, &leases));
         }
-        None => leases.lingering().for_each(|name| sources.departed(name)),
+        None => leases
+            .lingering()
+            .for_each(|name| sources.departed(name, &leases)),
     }
     for (mesh, index) in meshes {
         let tables = index.tables();

@@ -2,7 +2,7 @@ use std::net::Ipv4Addr;
 
 use proptest::prelude::*;
 
-use torii_names::AddressLease;
+use torii_names::{AddressLease, AddressNeed, NameBook};
 use torii_resource::format::universal;
 use torii_resource::{Resource, Stamp};
 
@@ -89,6 +89,7 @@ fn made(event: &Event) -> Change {
                     name: HOSTS[host].into(),
                     unused_since: (!used).then_some(Timestamp::UNIX_EPOCH),
                     lingers: lingers && !used,
+                    origin: torii_names::NameOrigin::default(),
                 };
                 Arc::new(lease.resource(address))
             });
@@ -161,4 +162,58 @@ proptest! {
             check(&index)?;
         }
     }
+}
+
+/// The names that are told after these resources were there and have gone, and the global has said so of their addresses.
+fn told_after(staying: &[&str], going: &[&str]) -> Vec<String> {
+    let mut index = Index::new("east");
+    index.apply([client("default")]);
+    let mut leases: BTreeMap<ResourceKey, Arc<Resource>> = BTreeMap::new();
+    for there in [true, false] {
+        let staying = staying.iter().map(|document| change(document, true));
+        let going = going.iter().map(|document| change(document, there));
+        let changes: Vec<_> = staying.chain(going).collect();
+        let state = changes.iter().filter_map(|(_, one)| one.as_deref());
+        let is_rule = |one: &&Resource| one.key.kind.as_str() == "VirtualOutbound";
+        let (rules, others): (Vec<_>, Vec<_>) = state.partition(is_rule);
+        let mut book = NameBook::new(rules);
+        for resource in others.into_iter().chain(leases.values().map(|one| &**one)) {
+            book.change(None, Some(resource));
+        }
+        let need = |_: &Arc<str>, _: &AddressLeases| AddressNeed::Yes;
+        let wanted = book.settle(Allotter::Global, Timestamp::UNIX_EPOCH, need);
+        for (address, lease) in wanted.changes {
+            let resource = lease.unwrap().resource(address);
+            leases.insert(resource.key.clone(), Arc::new(resource));
+        }
+        index.apply(changes);
+        let leases = leases.clone().into_iter();
+        index.apply(leases.map(|(key, lease)| (key, Some(lease))));
+    }
+    let names = index.names.of("default").unwrap().all.keys();
+    names.map(ToString::to_string).collect()
+}
+
+#[test]
+fn a_name_goes_with_the_virtual_outbound_or_gateway_that_gave_it() {
+    let rule = |name: &str, host: &str| {
+        format!(
+            "{{type: VirtualOutbound, mesh: default, name: {name}, selectors: [{{match: {{kuma.io/service: '*'}}}}], conf: {{host: \
+             '{host}', port: '80', parameters: [{{name: s, tagKey: kuma.io/service}}, {{name: version}}]}}}}"
+        )
+    };
+    let api = "{type: Dataplane, mesh: default, name: api-1, networking: {address: 127.0.1.2, inbound: [{port: 80, tags: \
+               {kuma.io/service: api, version: v1}}]}}";
+    let gateway = "{type: MeshGateway, mesh: default, name: g, selectors: [{match: {kuma.io/service: g}}], conf: {listeners: [{port: \
+                   8080, protocol: HTTP, crossMesh: true}]}}";
+    let up = rule("up", "UP.{{.s}}.Mesh.");
+    let versions = rule("versions", "{{.version}}.{{.s}}.mesh");
+    assert_eq!(told_after(&[api], &[&up, gateway]), ["api.mesh"]);
+    let both = ["api.mesh", "v1.api.mesh"];
+    assert_eq!(
+        told_after(&[api, &versions], &[&up]),
+        both,
+        "up is no version"
+    );
+    assert_eq!(told_after(&[&versions], &[api]), both, "these are replaced");
 }

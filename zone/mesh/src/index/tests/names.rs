@@ -50,6 +50,7 @@ fn a_proxy_that_connections_are_led_to_hears_of_every_name_that_it_may_use() {
         name: "blue.mesh".into(),
         unused_since: None,
         lingers: false,
+        origin: torii_names::NameOrigin::default(),
     };
     let given: (ResourceKey, _) = (
         AddressLeases::key(address),
@@ -99,6 +100,7 @@ fn the_name_of_a_service_that_nobody_has_leads_to_nobody_until_it_is_forgotten()
             name: "blue.mesh".into(),
             unused_since: Some(jiff::Timestamp::UNIX_EPOCH),
             lingers,
+            origin: torii_names::NameOrigin::default(),
         };
         let resource = Arc::new(lease.resource(address));
         let touched = index.apply([(AddressLeases::key(address), Some(resource))]);
@@ -177,6 +179,7 @@ fn a_name_stays_while_its_last_instance_is_replaced() {
             name: "blue.mesh".into(),
             unused_since: unused.then_some(jiff::Timestamp::UNIX_EPOCH),
             lingers,
+            origin: torii_names::NameOrigin::default(),
         };
         let resource = Arc::new(lease.resource(address));
         index.apply([(AddressLeases::key(address), Some(resource))])
@@ -223,6 +226,7 @@ fn the_name_of_a_version_stays_while_its_last_instance_is_replaced() {
             name: "v1.blue.x".into(),
             unused_since: unused.then_some(jiff::Timestamp::UNIX_EPOCH),
             lingers,
+            origin: torii_names::NameOrigin::default(),
         };
         let resource = Arc::new(lease.resource(address));
         index.apply([(AddressLeases::key(address), Some(resource))])

@@ -202,6 +202,7 @@ fn change_of(address: u8, lease: Option<(&str, bool)>) -> (ResourceKey, Option<A
         name: name.into(),
         unused_since: unused.then_some(jiff::Timestamp::UNIX_EPOCH),
         lingers: unused,
+        origin: torii_names::NameOrigin::default(),
     });
     let resource = lease.map(|lease| Arc::new(lease.resource(address)));
     (AddressLeases::key(address), resource)
