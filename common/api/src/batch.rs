@@ -95,8 +95,7 @@ pub(crate) async fn carry_out(call: &Call, mut batch: Sorted) -> Result<Response
         .await;
         match written {
             Ok(written) => {
-                let keys = batch.intents.iter().map(|intent| intent.key().clone());
-                let mut lost = names::not_given(call, keys.collect()).await;
+                let mut lost = names::not_given(call, &batch.intents).await;
                 // The others are short already: once more, and what they say of how many there are would be wrong.
                 shorten(&mut lost, |more| format!("and {more} more"));
                 batch.warnings.extend(lost);

@@ -9,7 +9,7 @@ use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
 use torii_auth::Action;
-use torii_names::{LossReason, NameProvider, NameSources, dns};
+use torii_names::{LossReason, NameLoss, NameProvider, NameSources, dns};
 use torii_resource::kinds::{Dataplane, ExternalService, Mesh, MeshGateway, VirtualOutbound};
 use torii_resource::tags::SERVICE;
 use torii_resource::{Access, Kind, ParsedResource, ResourceKey};
@@ -20,6 +20,7 @@ use crate::addresses;
 use crate::call::Call;
 use crate::json;
 use crate::negotiate;
+use crate::plan::{Intent, What};
 use crate::problem::Problem;
 use crate::read::{stamped, view};
 
@@ -91,17 +92,13 @@ async fn answer(call: &Call) -> Result<Response, Problem> {
     Ok(stamped(json::response(StatusCode::OK, &names), revision))
 }
 
-/// The names that these resources want and do not have, in words for whoever has just written them.
-pub(crate) async fn not_given(call: &Call, written: BTreeSet<ResourceKey>) -> Vec<String> {
-    const GIVERS: [&str; 3] = [
-        ExternalService::DESCRIPTOR.name,
-        MeshGateway::DESCRIPTOR.name,
-        VirtualOutbound::DESCRIPTOR.name,
-    ];
-    let mut givers = written.iter().map(|key| key.kind.as_str());
-    if !givers.any(|kind| GIVERS.contains(&kind)) {
+/// The names that these resources want and do not have, or take from services, in words for whoever has just written them.
+pub(crate) async fn not_given(call: &Call, intents: &[Intent]) -> Vec<String> {
+    let worth = |intent: &Intent| matches!(&intent.what, What::Put(one) if may_clash(one));
+    if !intents.iter().any(worth) {
         return Vec::new();
     }
+    let written = intents.iter().map(|intent| intent.key().clone()).collect();
     // They are written, whatever becomes of these words.
     let Ok(view) = view(call).await else {
         return Vec::new();
@@ -110,20 +107,50 @@ pub(crate) async fn not_given(call: &Call, written: BTreeSet<ResourceKey>) -> Ve
     lost.unwrap_or_default()
 }
 
-/// Warns of the services of a Dataplane whose names DNS cannot carry. Proxies come and go all the time: nothing else is looked at for them.
+/// Warns of the services of a Dataplane whose names DNS cannot carry.
 pub(crate) fn nameless(resource: &ParsedResource) -> Vec<String> {
     if resource.key.kind.as_str() != Dataplane::DESCRIPTOR.name {
         return Vec::new();
     }
-    let spec = <Dataplane as Kind>::Spec::decode(resource.spec.clone()).unwrap_or_default();
-    let inbounds = spec.networking.unwrap_or_default().inbound;
-    let services = inbounds.iter().filter_map(|one| one.tags.get(SERVICE));
-    let hosts: BTreeSet<_> = services.map(|service| dns::of_service(service)).collect();
+    let hosts: BTreeSet<_> = services(&resource.spec)
+        .map(|service| dns::of_service(&service))
+        .collect();
     let hosts = hosts.iter().filter(|host| dns::name(host).is_none());
     let reason = LossReason::NoName;
     hosts
         .map(|host| format!("applications do not get the name {host}: {reason}"))
         .collect()
+}
+
+/// Services of the inbounds in the spec of a Dataplane.
+fn services(spec: &[u8]) -> impl Iterator<Item = String> + use<> {
+    let spec = <Dataplane as Kind>::Spec::decode(spec).unwrap_or_default();
+    let inbounds = spec.networking.unwrap_or_default().inbound.into_iter();
+    inbounds.filter_map(|mut one| one.tags.remove(SERVICE))
+}
+
+/// Services of a resource that is a Dataplane.
+fn services_of(key: &ResourceKey, view: &View) -> impl Iterator<Item = String> {
+    let is_dataplane = key.kind.as_str() == Dataplane::DESCRIPTOR.name;
+    let stored = view.get(key).filter(|_| is_dataplane);
+    stored.into_iter().flat_map(|one| services(&one.spec))
+}
+
+/// Whether a resource is worth a look at all names. Proxies come and go all the time: of those only such are, whose service has capitals,
+/// dots or underscores, and is not called as all are on Kubernetes. Of two services that are spelt alike, one is so.
+fn may_clash(resource: &ParsedResource) -> bool {
+    const GIVERS: [&str; 3] = [
+        ExternalService::DESCRIPTOR.name,
+        MeshGateway::DESCRIPTOR.name,
+        VirtualOutbound::DESCRIPTOR.name,
+    ];
+    let is_odd = |service: String| {
+        let odd = |one: char| one.is_ascii_uppercase() || matches!(one, '.' | '_');
+        service.contains(odd) && !service.contains("_svc")
+    };
+    let kind = resource.key.kind.as_str();
+    GIVERS.contains(&kind)
+        || kind == Dataplane::DESCRIPTOR.name && services(&resource.spec).any(is_odd)
 }
 
 fn lost_by(written: &BTreeSet<ResourceKey>, view: &View) -> Vec<String> {
@@ -138,6 +165,10 @@ fn lost_by(written: &BTreeSet<ResourceKey>, view: &View) -> Vec<String> {
         return Vec::new();
     }
     let sources = addresses::sources(view);
+    let mut instances = BTreeMap::new();
+    for key in written {
+        instances.extend(services_of(key, view).map(|service| ((key.mesh.as_str(), service), key)));
+    }
     // Gateways may be open to all meshes; others give names in their own.
     let everywhere = written
         .iter()
@@ -145,37 +176,66 @@ fn lost_by(written: &BTreeSet<ResourceKey>, view: &View) -> Vec<String> {
     let meshes = view.list(Mesh::DESCRIPTOR.name);
     let meshes = meshes.map(|mesh| mesh.key.name.as_str());
     let meshes = meshes.filter(|mesh| everywhere || written.iter().any(|key| key.mesh == *mesh));
-    let mut lost: BTreeMap<(ResourceKey, String, String), Vec<&str>> = BTreeMap::new();
+    let mut lost: BTreeMap<(ResourceKey, String), Vec<&str>> = BTreeMap::new();
     for mesh in meshes {
-        for loss in sources.directory(mesh).losses() {
-            let key = match &loss.provider {
+        let written_one = |provider: &NameProvider| {
+            let key = match provider {
                 NameProvider::VirtualOutbound(name) => {
-                    // Of several the most specific is meant to have a name.
-                    if let LossReason::Taken(NameProvider::VirtualOutbound(_)) = loss.reason {
-                        continue;
-                    }
                     ResourceKey::of::<VirtualOutbound>(mesh, name)
                 }
                 NameProvider::ExternalService(name) => {
                     ResourceKey::of::<ExternalService>(mesh, name)
                 }
                 NameProvider::Gateway { mesh, name } => ResourceKey::of::<MeshGateway>(mesh, name),
-                NameProvider::Service(_) | NameProvider::Departed(_) => continue,
+                NameProvider::Service(name) => (*instances.get(&(mesh, name.to_string()))?).clone(),
+                NameProvider::Departed(_) => return None,
             };
-            if written.contains(&key) {
-                let of = (key, loss.name.clone(), loss.reason.to_string());
-                let meshes = lost.entry(of).or_default();
+            written.contains(&key).then_some(key)
+        };
+        for loss in sources.directory(mesh).losses() {
+            for (provider, words) in concerned(loss) {
+                let Some(key) = written_one(provider) else {
+                    continue;
+                };
+                let meshes = lost.entry((key, words)).or_default();
                 if meshes.last() != Some(&mesh) {
                     meshes.push(mesh);
                 }
             }
         }
     }
-    let lost = lost.into_iter().map(|((key, name, reason), meshes)| {
-        let meshes = meshes.join(", ");
-        format!("{key}: applications of mesh {meshes} do not get the name {name}: {reason}")
+    let lost = lost.into_iter().map(|((key, words), meshes)| {
+        format!("{key}: applications of mesh {} {words}", meshes.join(", "))
     });
     lost.collect()
+}
+
+/// Providers whose writers are to hear of a loss, each with what it means for applications.
+fn concerned(loss: &NameLoss) -> Vec<(&NameProvider, String)> {
+    let NameLoss {
+        name,
+        provider,
+        reason,
+        ..
+    } = loss;
+    let not_given = (provider, format!("do not get the name {name}: {reason}"));
+    match (provider, reason) {
+        // Of several the most specific is meant to have a name.
+        (NameProvider::VirtualOutbound(_), LossReason::Taken(NameProvider::VirtualOutbound(_)))
+        // That is said when the document is read.
+        | (NameProvider::Service(_), LossReason::NoName) => Vec::new(),
+        (_, LossReason::Shared) => {
+            let words = format!("get to one destination alone by the name {name}: {reason}");
+            vec![(provider, words)]
+        }
+        (NameProvider::Service(_), LossReason::Taken(by)) => {
+            let words = format!(
+                "are led elsewhere: {by} takes the name {name} from {provider}; choose another name or port for one of them"
+            );
+            vec![not_given, (by, words)]
+        }
+        _ => vec![not_given],
+    }
 }
 
 /// The names in a state.
@@ -273,9 +333,9 @@ mod tests {
  conf: {listeners: [{port: 80, protocol: HTTP, hostname: web.mesh}]}}
 ";
 
-    #[test]
-    fn whoever_writes_a_name_that_nobody_gets_is_told_so() {
-        let documents = universal::parse(SITE, "test").unwrap().into_iter();
+    /// Warnings for whoever has written this resource of a site.
+    fn told_of(site: &str, kind: &str, name: &str) -> String {
+        let documents = universal::parse(site, "test").unwrap().into_iter();
         let resources = documents.map(|document| Resource {
             key: document.resource.key,
             labels: document.resource.labels,
@@ -284,10 +344,68 @@ mod tests {
             modified: Stamp::default(),
         });
         let view: View = resources.collect();
-        let told = |kind: &str, name: &str| {
-            let key = ResourceKey::new(kind, "default", name);
-            lost_by(&BTreeSet::from([key]), &view).concat()
-        };
+        let key = ResourceKey::new(kind, "default", name);
+        lost_by(&BTreeSet::from([key]), &view).concat()
+    }
+
+    /// The site with an instance of each of these services, and a VirtualOutbound that gives this host to all.
+    fn with(services: &[&str], host: &str) -> String {
+        let instances = services.iter().enumerate().map(|(number, service)| {
+            format!(
+                "---\n{{type: Dataplane, mesh: default, name: d-{number}, networking: {{address: 10.0.0.1, inbound: [{{port: 80, \
+                 tags: {{kuma.io/service: {service}}}}}]}}}}\n"
+            )
+        });
+        SITE.replace("{{.s}}.own", host) + &instances.collect::<Vec<_>>().concat()
+    }
+
+    #[test]
+    fn whoever_takes_the_name_of_a_service_is_told_so() {
+        let told = told_of(&with(&["api"], "web.mesh"), "VirtualOutbound", "good");
+        assert!(
+            told.contains("takes the name web.mesh from service web"),
+            "{told}"
+        );
+        // That name answers.
+        assert!(told.contains("one destination alone"), "{told}");
+        assert!(!told.contains("do not get the name"), "{told}");
+        let same = with(&["api"], "{{.s}}.mesh");
+        assert_eq!(told_of(&same, "VirtualOutbound", "good"), "");
+    }
+
+    #[test]
+    fn whoever_writes_a_service_that_is_spelt_like_another_is_told_so() {
+        let site = with(&["Web", "a.b", "a_b", "c_d"], "{{.s}}.own");
+        for (name, words) in [
+            ("d-0", "do not get the name Web.mesh: service web has it"),
+            ("d-1", "takes the name a.b.mesh from service a_b"),
+            ("d-2", "do not get the name a.b.mesh: service a.b has it"),
+        ] {
+            let told = told_of(&site, "Dataplane", name);
+            assert!(told.contains(words), "{name}: {told}");
+        }
+        assert_eq!(told_of(&site, "Dataplane", "d-3"), "");
+    }
+
+    #[test]
+    fn an_ordinary_instance_costs_no_look_at_all_names() {
+        for (service, looks) in [
+            ("api", false),
+            ("api_shop_svc_80", false),
+            ("Api", true),
+            ("a.b", true),
+            ("a_b", true),
+        ] {
+            let instance = universal::parse(&with(&[service], "x"), "test")
+                .unwrap()
+                .pop();
+            assert_eq!(may_clash(&instance.unwrap().resource), looks, "{service}");
+        }
+    }
+
+    #[test]
+    fn whoever_writes_a_name_that_nobody_gets_is_told_so() {
+        let told = |kind: &str, name: &str| told_of(SITE, kind, name);
         let numbers = told("VirtualOutbound", "numbers");
         assert!(numbers.contains("web.10: DNS cannot carry it"), "{numbers}");
         let odd = told("MeshGateway", "odd");
