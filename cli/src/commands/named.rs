@@ -23,15 +23,9 @@ pub(super) struct Named {
 /// The mesh that a command is about.
 #[derive(Args, Debug)]
 pub(super) struct InMesh {
-    /// Mesh to look in
-    #[arg(
-        short,
-        long,
-        value_name = "MESH",
-        default_value = "default",
-        env = "TORII_MESH"
-    )]
-    pub(super) mesh: String,
+    /// Mesh to look in [default: default]
+    #[arg(short, long, value_name = "MESH", env = "TORII_MESH")]
+    mesh: Option<String>,
 }
 
 impl Named {
@@ -56,10 +50,20 @@ impl Named {
 }
 
 impl InMesh {
+    /// The mesh that is meant.
+    pub(super) fn mesh(&self) -> &str {
+        self.said().unwrap_or("default")
+    }
+
+    /// The mesh, if somebody has named one.
+    pub(super) fn said(&self) -> Option<&str> {
+        self.mesh.as_deref()
+    }
+
     /// The key of the resource of this kind and name; what is of global scope is in no mesh.
     pub(super) fn key(&self, kind: &Descriptor, name: &str) -> ResourceKey {
         let mesh = match kind.scope {
-            Scope::Mesh => self.mesh.as_str(),
+            Scope::Mesh => self.mesh(),
             Scope::Global => "",
         };
         ResourceKey::new(kind.name, mesh, name)
@@ -92,7 +96,7 @@ mod tests {
             kind: kind.to_owned(),
             name: name.map(str::to_owned),
         };
-        let mesh = "shop".to_owned();
+        let mesh = Some("shop".to_owned());
         let found = named.find(&InMesh { mesh });
         let found = found.map(|(_, key)| key.to_string());
         found.map_err(|failure| failure.exit().code())

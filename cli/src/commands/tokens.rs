@@ -169,7 +169,7 @@ impl Rotate {
     async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
         let mesh = match self.kind {
-            Holder::Dataplane => self.within.mesh.clone(),
+            Holder::Dataplane => self.within.mesh().to_owned(),
             Holder::User | Holder::Zone => String::new(),
         };
         let rotated = client

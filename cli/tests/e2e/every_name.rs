@@ -122,6 +122,14 @@ async fn ask_for_all() {
     let told = told.await.unwrap();
     let lost = told.split("NOT GIVEN").nth(1).unwrap_or_default();
     assert!(lost.contains("envious"), "{told}");
+    let of = async |mesh| {
+        site.torii_in("east", &["get", "names", "-m", mesh], "")
+            .await
+    };
+    assert!(of("default").await.unwrap().contains("service backend"));
+    assert!(!of("other").await.unwrap().contains("service backend"));
+    let error = of("nosuch").await.unwrap_err().to_string();
+    assert!(error.contains("`torii get meshes`"), "{error}");
     // The gateway's own mesh has its names, too, and none of the other's services.
     ask(&site, "other", CLIENTS[0], &OF_ALL_MESHES).await;
     let proxy = ask(&site, "default", CLIENTS[0], &of_default).await;

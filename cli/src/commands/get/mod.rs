@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use clap::{Args, ValueEnum};
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use torii_resource::Kind as _;
 use torii_resource::kind::Descriptor;
-use torii_resource::kinds::Secret;
+use torii_resource::kinds::{Mesh, Secret};
+use torii_resource::{Kind as _, ResourceKey};
 
 use crate::client::{ClientError, RestClient};
 use crate::context::ConnectionFlags;
@@ -36,7 +36,7 @@ Examples:
   torii get all
   torii get meshgateway edge-gateway --revision 1207
   torii get zones -o json
-  torii get names                             what applications may ask for, and the addresses";
+  torii get names                             what applications may ask for, and the addresses; of all meshes without -m";
 
 /// Show resources
 #[derive(Args, Debug)]
@@ -134,7 +134,13 @@ impl Get {
         }
         let client = connect(&self.connection, terminal)?;
         let client = client.at(self.revision).stale(self.stale);
-        names::show(&client, self.name.as_deref(), format).await
+        let mesh = self.within.said().filter(|_| !self.all_meshes);
+        if let Some(mesh) = mesh {
+            let (kind, key) = (&Mesh::DESCRIPTOR, ResourceKey::of::<Mesh>("", mesh));
+            let found = client.get(kind, "", mesh).await;
+            found.map_err(|error| missing(error, kind, &key))?;
+        }
+        names::show(&client, mesh, self.name.as_deref(), format).await
     }
 
     /// The resources, kind by kind.
@@ -145,7 +151,7 @@ impl Get {
             let resource = resource.map_err(|error| missing(error, kind, &key))?;
             return Ok(vec![(kind, vec![resource])]);
         }
-        let mesh = (!self.all_meshes).then_some(self.within.mesh.as_str());
+        let mesh = (!self.all_meshes).then_some(self.within.mesh());
         let mut found = Vec::new();
         for kind in wanted.kinds() {
             match client.list(kind, mesh).await {

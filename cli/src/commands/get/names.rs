@@ -13,13 +13,17 @@ pub(super) const NAMES: [&str; 2] = ["names", "name"];
 /// Most meshes that a row names.
 const MESHES: usize = 3;
 
-/// Shows them all, or one.
+/// Shows them all, or one; those of a mesh, or of all.
 pub(super) async fn show(
     client: &RestClient,
+    mesh: Option<&str>,
     wanted: Option<&str>,
     format: OutputFormat,
 ) -> Result<Exit, Failure> {
     let mut names = client.names().await?;
+    if let Some(mesh) = mesh {
+        keep_those_of(mesh, &mut names);
+    }
     if let Some(wanted) = wanted {
         let wanted = wanted.trim_end_matches('.').to_ascii_lowercase();
         names
@@ -29,8 +33,9 @@ pub(super) async fn show(
             .lost
             .retain(|lost| lost.name.eq_ignore_ascii_case(&wanted));
         if names == NameList::default() {
+            let place = mesh.map_or_else(String::new, |mesh| format!(" in mesh {mesh}"));
             return Err(Failure::Other(format!(
-                "nothing gives the name {wanted}: `torii get names` shows those that there are"
+                "nothing gives the name {wanted}{place}: `torii get names` shows those that there are"
             )));
         }
     }
@@ -39,6 +44,19 @@ pub(super) async fn show(
         format => print_document(&names, format)?,
     }
     Ok(Exit::Success)
+}
+
+/// Leaves what applications of one mesh get, and do not get.
+fn keep_those_of(mesh: &str, names: &mut NameList) {
+    let is_among = |meshes: &mut Vec<String>| {
+        meshes.retain(|one| one == mesh);
+        !meshes.is_empty()
+    };
+    names.names.retain_mut(|name| {
+        name.ports.retain_mut(|port| is_among(&mut port.meshes));
+        !name.ports.is_empty()
+    });
+    names.lost.retain_mut(|lost| is_among(&mut lost.meshes));
 }
 
 fn tables(names: &NameList) -> Result<(), Failure> {

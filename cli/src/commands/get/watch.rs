@@ -82,7 +82,7 @@ fn concerns(change: &FeedChange, get: &Get, wanted: &Wanted) -> bool {
         Wanted::One(_, name) => *name == change.name,
         _ => true,
     };
-    named && (get.all_meshes || change.mesh.is_empty() || change.mesh == get.within.mesh)
+    named && (get.all_meshes || change.mesh.is_empty() || change.mesh == get.within.mesh())
 }
 
 #[cfg(test)]
