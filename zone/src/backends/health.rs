@@ -40,16 +40,19 @@ fn add(traces: &mut [BackendTrace], backends: &Backends, proxy: &ProxyId) {
 
 fn of_backend(trace: &mut BackendTrace, backends: &Backends, proxy: &ProxyId) {
     let mut told = backends.of_service(proxy, service_of_cluster(&trace.cluster));
+    let mut has_names = false;
     for endpoint in &mut trace.addresses {
         let address = endpoint.address.parse().ok();
         let Some(known) = address.map(|address| told.remove(&address).unwrap_or_default()) else {
             // A name that Envoy resolves: what it found comes below.
+            has_names = true;
             continue;
         };
         endpoint.answers = known.answers();
         endpoint.health = known.told();
     }
-    let found = told.iter();
+    // Without a name the rest is of other destinations of the service, or no endpoint any more.
+    let found = told.iter().filter(|_| has_names);
     let found = found.map(|(address, known)| of_endpoint(address.to_string(), known));
     trace.addresses.extend(found);
 }

@@ -8,10 +8,11 @@ use torii_proto::envoy::config::endpoint::v3::{
     ClusterStats, UpstreamEndpointStats, UpstreamLocalityStats,
 };
 use torii_proto::torii::status::v1::{Problem, Severity};
+use torii_render::{BackendTrace, ClientExplanation, ClientOutcome, EndpointTrace};
 use torii_resource::Resource;
 use torii_resource::format::universal;
 
-use super::{Backends, unreached};
+use super::{Backends, fill_in_client, unreached};
 use crate::testing::id;
 
 /// Two of `shop`, the second beside a proxy, and one of `cart`.
@@ -209,4 +210,37 @@ fn what_is_gone_is_forgotten() {
     assert!(newer.report(&dead, at(4)));
     drop(newer);
     assert!(backends.dead().is_empty() && !backends.hears(&id("gw-1")));
+}
+
+#[test]
+fn a_destination_is_explained_with_its_own_endpoints_alone() {
+    let backends = Backends::default();
+    let observer = backends.open(&id("web"));
+    let asked = [("10.0.0.1", 80, 1, 0), ("10.0.0.2", 80, 1, 0)];
+    observer.report(&[cluster(SHOP, &asked)], at(0));
+    let listed = |address: &str| {
+        let backend = BackendTrace {
+            cluster: SHOP.to_owned(),
+            addresses: vec![EndpointTrace {
+                address: address.to_owned(),
+                ..EndpointTrace::default()
+            }],
+            ..BackendTrace::default()
+        };
+        let mut explanation = ClientExplanation {
+            outcome: ClientOutcome::Sent {
+                backends: vec![backend],
+            },
+            ..ClientExplanation::default()
+        };
+        fill_in_client(&mut explanation, &backends, &id("web"));
+        let ClientOutcome::Sent { mut backends } = explanation.outcome else {
+            panic!("not sent")
+        };
+        let addresses = backends.remove(0).addresses.into_iter();
+        addresses.map(|one| one.address).collect::<Vec<_>>()
+    };
+    assert_eq!(listed("10.0.0.2:80"), ["10.0.0.2:80"]);
+    // Only Envoy knows the addresses of a name.
+    assert_eq!(listed("shop.example.com:80").len(), 3);
 }
