@@ -1,6 +1,7 @@
 //! Errors on the way to a running Envoy.
 
 use std::io;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -32,6 +33,14 @@ pub enum DataplaneError {
         file: String,
         /// Faults of the document, with fields.
         reason: String,
+    },
+    /// The address or port of an ingress or egress.
+    #[error("the proxy cannot listen at {address}: {reason}")]
+    Listen {
+        /// Address and port of its resource.
+        address: SocketAddr,
+        /// Why, and what to do.
+        reason: &'static str,
     },
     /// No Envoy.
     #[error(

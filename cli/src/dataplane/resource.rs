@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, Read as _};
+use std::net::SocketAddr;
 use std::path::Path;
 
 use clap::ValueEnum;
@@ -64,6 +65,8 @@ pub(crate) struct StartingProxy {
     pub(crate) services: BTreeSet<String>,
     /// Envoy's port for what applications open, where the machine's rules lead them to it.
     pub(crate) outbound: Option<u16>,
+    /// Address at which an ingress or egress is to listen.
+    pub(crate) listens: Option<SocketAddr>,
 }
 
 /// Reads a file that a flag names; `-` is standard input.
@@ -161,6 +164,7 @@ impl StartingProxy {
         if proxy_type != ProxyType::Dataplane {
             return Ok(Self {
                 proxy_type,
+                listens: listens(&resource, proxy_type),
                 name: resource.key.name,
                 document: json.to_string(),
                 ..Self::default()
@@ -183,8 +187,28 @@ impl StartingProxy {
             document: json.to_string(),
             services,
             outbound: outbound.filter(|port| *port != 0),
+            listens: None,
         })
     }
+}
+
+/// Address of the listener of an ingress or egress. A hidden ingress has none; of what is no address the zone speaks.
+fn listens(proxy: &Resource, proxy_type: ProxyType) -> Option<SocketAddr> {
+    let (address, port) = match proxy_type {
+        ProxyType::Ingress if proxy.label(label::TUNNEL_TO).is_none() => {
+            let networking = proxy.decode::<ZoneIngress>().ok()?.networking?;
+            (networking.address, networking.port)
+        }
+        ProxyType::Egress => {
+            let networking = proxy.decode::<ZoneEgress>().ok()?.networking?;
+            (networking.address, networking.port)
+        }
+        ProxyType::Ingress | ProxyType::Dataplane => return None,
+    };
+    Some(SocketAddr::new(
+        address.parse().ok()?,
+        port.try_into().ok()?,
+    ))
 }
 
 /// Whether this is an ingress that no other zone can find, neither by an address nor through another one.

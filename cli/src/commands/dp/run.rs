@@ -18,7 +18,7 @@ use crate::dataplane::{
     AccessLogs, Admin, ApplicationProbe, Beside, DataplaneError, Departure, EnvoyOptions, Fetch,
     Offer, ProxyFolder, ProxyRequest, ProxyType, ReadinessPort, SocketFolder, Sockets,
     StartingProxy, Uplink, fetch, find_envoy, localize, read_beside, readiness_address, supervise,
-    variable, version,
+    variable, version, wait_for_own_port,
 };
 use crate::error::{Exit, Failure};
 use crate::output::Terminal;
@@ -274,6 +274,10 @@ impl Run {
         })?;
         let envoy = find_envoy(self.envoy.as_deref())?;
         let envoy_version = version(&envoy).await?;
+        if let Some(address) = proxy.listens {
+            let predecessor = self.notice_time.0 + self.drain_time.0 + self.stop_time.0;
+            wait_for_own_port(address, (!self.replace).then_some(predecessor)).await?;
+        }
         let folder = ProxyFolder::make(self.work_dir.as_deref(), &proxy)?;
         let sockets = folder.sockets(&proxy)?;
         let access_logs = access_logs(sockets.folder(), &proxy);

@@ -161,6 +161,47 @@ async fn what_is_wrong_on_the_command_line_is_said_before_the_zone_is_asked() {
     assert!(zone.seen().is_empty());
 }
 
+#[tokio::test]
+async fn the_zone_does_not_hear_of_an_ingress_or_egress_that_cannot_listen() {
+    let document = "{staticResources: {clusters: [{name: ads_cluster}]}}";
+    let answer = serde_json::json!({ "bootstrap": STANDARD.encode(document) });
+    let zone = Fake::https(&[StubReply::say(200, &answer.to_string())]).await;
+    let folder = tempfile::tempdir().unwrap();
+    let other = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = other.local_addr().unwrap().port();
+    let prepare = async |head: &str, address: &str, more: &[&str]| {
+        let run = line(folder.path(), &zone, more);
+        let text =
+            format!("{{type: {head}, name: x, networking: {{address: {address}, port: {port}}}}}");
+        write(folder.path(), "dp.yaml", &text, 0o600);
+        run.prepare()
+            .await
+            .map(drop)
+            .map_err(|error| error.to_string())
+    };
+    let at_once = ["--drain-time", "0s", "--stop-time", "0s"];
+    for kind in ["ZoneEgress", "ZoneIngress"] {
+        for (address, words) in [("203.0.113.99", "no such address"), ("127.0.0.1", "in use")] {
+            let error = prepare(kind, address, &at_once).await.unwrap_err();
+            assert!(error.contains(words), "{kind}: {error}");
+        }
+    }
+    assert!(zone.seen().is_empty());
+    let hidden = "ZoneIngress, labels: {torii.io/tunnel-to: west}";
+    prepare(hidden, "203.0.113.99", &[]).await.unwrap();
+    prepare("ZoneEgress", "127.0.0.1", &["--replace"])
+        .await
+        .unwrap();
+    // A predecessor ends.
+    let ends = async {
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        drop(other);
+    };
+    tokio::join!(prepare("ZoneEgress", "127.0.0.1", &[]), ends)
+        .0
+        .unwrap();
+}
+
 fn with(mut run: Run, more: &[&str]) -> Run {
     for pair in more.chunks(2) {
         match pair {
