@@ -91,6 +91,7 @@ impl Keeper for ZoneNames {
 #[cfg(test)]
 mod tests {
     use torii_api::change::create;
+    use torii_names::AddressLease;
     use torii_proto::kuma::mesh::v1alpha1::Dataplane as Spec;
     use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
     use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
@@ -100,9 +101,8 @@ mod tests {
     use super::*;
     use crate::testing::TestZone;
 
-    /// Wishes are worked out twice before they are made so, and again for minutes where they cannot be.
-    #[tokio::test]
-    async fn a_name_waits_for_the_global_once() {
+    /// An instance of the service `a`.
+    fn instance() -> Resource {
         let inbound = Inbound {
             port: 80,
             tags: [("kuma.io/service".to_owned(), "a".to_owned())].into(),
@@ -115,9 +115,36 @@ mod tests {
             }),
             ..Spec::default()
         };
-        let instance = Resource::new::<Dataplane>("default", "a-1", &spec);
+        Resource::new::<Dataplane>("default", "a-1", &spec)
+    }
+
+    /// The global may be away, and about to give that address to another.
+    #[tokio::test]
+    async fn a_name_whose_address_the_global_only_keeps_gets_one_of_the_zone() {
+        let start = Timestamp::UNIX_EPOCH;
+        for (lingers, given) in [(true, 0), (false, 1)] {
+            let lease = AddressLease {
+                name: "a.mesh".into(),
+                unused_since: Some(start),
+                lingers,
+                origin: torii_names::NameOrigin::default(),
+            };
+            let state = [instance(), lease.resource([240, 1, 2, 3].into())];
+            let zone = TestZone::new().await;
+            zone.commit(state.map(create).into(), Some("a/1/3")).await;
+            let (keeper, view) = (ZoneNames::default(), zone.store.view());
+            assert!(keeper.wish(&view, start).is_empty());
+            let wish = keeper.wish(&view, start + PATIENCE);
+            assert_eq!(wish.proposal.changes.len(), given, "{lingers}");
+            zone.end().await;
+        }
+    }
+
+    /// Wishes are worked out twice before they are made so, and again for minutes where they cannot be.
+    #[tokio::test]
+    async fn a_name_waits_for_the_global_once() {
         let zone = TestZone::new().await;
-        zone.commit(vec![create(instance)], Some("a/1/3")).await;
+        zone.commit(vec![create(instance())], Some("a/1/3")).await;
         let (keeper, view) = (ZoneNames::default(), zone.store.view());
         let start = Timestamp::UNIX_EPOCH;
         let wish = keeper.wish(&view, start);
