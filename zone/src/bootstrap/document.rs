@@ -255,6 +255,8 @@ fn tunnel_extensions() -> Value {
                 "@type": format!("type.googleapis.com/{SOCKETS}.downstream_socket_interface.v3.DownstreamReverseConnectionSocketInterface"),
                 "statPrefix": "tunnels_opened",
                 "maxReconnectBackoff": "2s",
+                // Envoy looks for missing tunnels only this often, else every 10 s: an ingress that starts dials before the other end knows it.
+                "maintainInterval": "1s",
             },
         },
         {

@@ -108,6 +108,8 @@ fn an_ingress_can_have_tunnels_from_its_start_where_its_program_knows_them() {
     assert!(extensions(&request, ProxySort::Sidecar).is_null());
     let document = document(&request, &settings("127.0.0.21", ProxySort::Ingress));
     assert_eq!(document["bootstrapExtensions"].as_array().unwrap().len(), 3);
+    let opener = &document["bootstrapExtensions"][0]["typedConfig"];
+    assert_eq!(opener["maintainInterval"], "1s");
     torii_proto::descriptor::from_json(
         "type.googleapis.com/envoy.config.bootstrap.v3.Bootstrap",
         &document,
