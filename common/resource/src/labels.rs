@@ -30,6 +30,28 @@ const MAX_LABEL: usize = 63;
 /// Labels that stay what they were at creation.
 const IMMUTABLE: [&str; 3] = [label::ORIGIN, label::ZONE, label::DISPLAY_NAME];
 
+/// Labels of Torii's own that people write.
+const WRITTEN: [&str; 3] = [label::ZONES, label::TUNNEL_TO, label::TUNNELS_AT];
+/// Labels of Torii's own that its programs write: zones, `torii-kube` and `torii get`.
+const MADE: [&str; 5] = [
+    label::REGISTERED,
+    label::TUNNEL_KEY,
+    "torii.io/cluster",
+    "torii.io/pod-of",
+    "torii.io/in-zones",
+];
+
+/// Adds a warning for each label that looks like one of Torii's and is none: misspelt, it would do nothing without a word.
+pub(crate) fn warn_of_unknown(given: &Labels, warnings: &mut Violations) {
+    for (label, _) in given {
+        if label.starts_with("torii.io/") && !WRITTEN.contains(&label) && !MADE.contains(&label) {
+            let known = WRITTEN.join(", ");
+            let reason = format!("Torii has no such label, so it has no effect: there are {known}");
+            warnings.add(field(label), reason);
+        }
+    }
+}
+
 /// Checks the labels that a writer gave.
 pub fn check(
     descriptor: &Descriptor,

@@ -13,6 +13,7 @@ use super::node::DocumentNode;
 use super::yaml::Parsed;
 use super::{Strictness, foreign, kubernetes, universal, yaml};
 use crate::kind::KindEntry;
+use crate::labels;
 use crate::meta::ResourceKey;
 use crate::name::MAX_NAME;
 use crate::text_map::TextMap;
@@ -252,6 +253,7 @@ fn document(
         Ok(resource) => {
             place.resource = resource.key.to_string();
             let mut warnings = parsed.repeated;
+            labels::warn_of_unknown(&resource.labels, &mut warnings);
             if resource.kind.descriptor.is_carried() {
                 warnings.add(
                     match format {

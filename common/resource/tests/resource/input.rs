@@ -151,6 +151,19 @@ fn of_a_key_that_is_there_twice_the_last_counts_and_a_warning_says_so() {
 }
 
 #[test]
+fn a_label_of_torii_that_means_nothing_gets_a_warning() {
+    let told = |label: &str| {
+        let text = format!("{{type: ZoneIngress, name: x, labels: {{{label}: west}}}}");
+        parse(&text, "x").unwrap()[0].warnings.to_string()
+    };
+    let misspelt = told("torii.io/tunnel-too");
+    assert!(misspelt.contains("torii.io/tunnel-to,"), "{misspelt}");
+    for label in ["torii.io/tunnel-to", "torii.io/pod-of", "example.com/team"] {
+        assert_eq!(told(label), "");
+    }
+}
+
+#[test]
 fn several_documents_are_read_in_order_and_empty_ones_skipped() {
     let yaml = "---\n# nothing\n---\ntype: Mesh\nname: a\n---\n---\ntype: MeshGateway\nname: b\nmesh: a\n...\n---\n{type: Zone, name: c}\n";
     let keys: Vec<_> = parse(yaml, "x")

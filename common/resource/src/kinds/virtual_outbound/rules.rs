@@ -1,5 +1,6 @@
 //! Kuma's rules for a VirtualOutbound (policies §4.13).
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use torii_proto::kuma::mesh::v1alpha1::VirtualOutbound as Spec;
@@ -37,7 +38,7 @@ fn check_conf(conf: &Conf, violations: &mut Violations) {
     check_template(
         "conf.host",
         &conf.host,
-        template::render(&conf.host, |name| names.contains(name).then_some("dummy")),
+        tried(&conf.host, &names, "dummy"),
         |text| is_host(text) && !is_ip(text),
         "must be a DNS name once its tags are filled in",
         violations,
@@ -45,11 +46,28 @@ fn check_conf(conf: &Conf, violations: &mut Violations) {
     check_template(
         "conf.port",
         &conf.port,
-        template::render(&conf.port, |name| names.contains(name).then_some("1")),
+        tried(&conf.port, &names, "1"),
         |text| text.parse().is_ok_and(port_in_range),
         "must be a port from 1 to 65535 once its tags are filled in",
         violations,
     );
+}
+
+/// The template with this value for each of the parameters. One that uses any other is broken.
+fn tried(template: &str, parameters: &BTreeSet<&str>, value: &str) -> Rendered {
+    let undeclared = OnceCell::new();
+    let rendered = template::render(template, |name| {
+        if !parameters.contains(name) {
+            undeclared.get_or_init(|| name.to_owned());
+        }
+        Some(value)
+    });
+    match (rendered, undeclared.get()) {
+        (Rendered::Text(_), Some(name)) => Rendered::Broken(format!(
+            "uses {{{{.{name}}}}}, but conf.parameters has none of that name: declare it there"
+        )),
+        (rendered, _) => rendered,
+    }
 }
 
 fn check_parameters(conf: &Conf, violations: &mut Violations) {

@@ -142,3 +142,13 @@ fn a_name_is_made_of_the_tags_that_its_parameters_are() {
         assert_eq!(none, Err(reason));
     }
 }
+
+#[test]
+fn a_parameter_that_is_not_declared_is_named() {
+    let yaml = conf(&format!(
+        "conf: {{host: '{{{{.nope}}}}.mesh', port: '{{{{.port}}}}', parameters: [{SERVICE}]}}"
+    ));
+    let told = kuma(&yaml);
+    assert!(told[0].starts_with("conf.host: uses {{.nope}}"), "{told:?}");
+    assert!(told[1].starts_with("conf.port: uses {{.port}}"), "{told:?}");
+}
