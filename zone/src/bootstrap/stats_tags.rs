@@ -6,8 +6,11 @@ use serde_json::{Value, json};
 ///
 /// Envoy tries all of them, with `std::regex`, on every statistic that it makes, and a cluster has more than a hundred. As Kuma
 /// writes them, they take 20 ms of Envoy's main thread for each cluster, and so long does a new service wait. These find the same
-/// in a twentieth of that: one that begins with a whole word up to a dot is tried on names that begin so, and the search for `rbac`
-/// gives up at the first letter of what clusters have. Envoy takes a name of a tag more than once since 1.24.
+/// for next to nothing: one that begins with a whole word up to a dot is tried only on names that begin so. Envoy takes a name of a tag
+/// more than once since 1.24.
+///
+/// Statistics of permissions have no such word. A search that finds nothing is begun anew at every letter, `^` or not, which doubles what a
+/// cluster costs; so the last regex always finds something. Other statistics get `listener=""` by it, which to Prometheus is no label.
 const TAGS: [(&str, &str); 9] = [
     ("name", r"^grpc\.((.+)\.)"),
     ("status", r"^grpc\..*streams_closed(_([0-9]+))"),
@@ -20,7 +23,7 @@ const TAGS: [(&str, &str); 9] = [
         "worker",
         r"^thread_local_cluster_manager\.(worker_([0-9]+)\.)",
     ),
-    ("listener", r"^(?!cluster\.)((.+?)\.)rbac\."),
+    ("listener", r"^(?:(?!cluster\.)((.+?)\.)rbac\.)?"),
 ];
 
 /// Returns the tags as a bootstrap has them.

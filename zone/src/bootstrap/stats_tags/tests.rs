@@ -76,10 +76,12 @@ fn bootstrap(tags: &Value) -> Value {
     })
 }
 
-/// Returns the statistic of a line with its tags in order: the order of the regexes changes theirs, and says nothing.
+/// Returns the statistic of a line with its tags in order: the order of the regexes changes theirs, and says nothing. Neither does an
+/// empty `listener`.
 fn sorted(line: &str) -> Option<String> {
     let (name, tags) = line.rsplit_once(' ')?.0.split_once('{')?;
     let mut tags: Vec<&str> = tags.trim_end_matches('}').split(',').collect();
+    tags.retain(|tag| !["", "listener=\"\""].contains(tag));
     tags.sort_unstable();
     Some(format!("{name} {}", tags.join(",")))
 }
