@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 use std::process::Stdio;
 
 use serde_json::Value;
+use tokio::net::{TcpListener, UdpSocket};
 use tokio::process::{Child, Command};
 use torii_cli::playground::{HttpProbe, ProbeAnswer, Site, wait_until};
 
@@ -109,6 +110,8 @@ async fn proxy(site: &Site, name: &str, document: &str) -> Child {
             "--dataplane-file",
             &file,
         ])
+        // Nobody else is asked for a name that is not known yet.
+        .args(["--dns-own-suffix", "mesh"])
         .arg("--ca-cert-file")
         .arg(site.layout().zone_ca(ZONE))
         .arg("--work-dir")
@@ -149,6 +152,46 @@ async fn reaches(site: &Site, name: &str, port: u16) -> ProbeAnswer {
     let what = format!("an application reaches {name}:{port}");
     let reached = wait_until(&what, DEADLINE, || ask(site, name, port)).await;
     reached.unwrap()
+}
+
+/// The address that the proxy's DNS tells for a name.
+async fn resolved(name: &str) -> Result<Ipv4Addr, String> {
+    let mut question = vec![0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
+    for label in name.split('.') {
+        question.push(u8::try_from(label.len()).unwrap());
+        question.extend(label.bytes());
+    }
+    question.extend([0, 0, 1, 0, 1]);
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    socket.send_to(&question, "127.0.0.1:15053").await.unwrap();
+    let mut answer = [0; 512];
+    let length = socket.recv(&mut answer).await.unwrap();
+    // One answer, whose last four bytes are the address.
+    let address = answer[..length].last_chunk::<4>().copied();
+    let address = address.filter(|_| answer[6..8] == [0, 1]);
+    address
+        .map(Ipv4Addr::from)
+        .ok_or_else(|| "no address".to_owned())
+}
+
+/// A service whose cluster takes more than a second to get warm, for its instance does not answer the first check.
+async fn a_name_is_told_when_its_listener_is_open(site: &Site, zone: Ipv4Addr) {
+    let check = "{type: HealthCheck, mesh: default, name: mute, sources: [{match: {kuma.io/service: '*'}}], \
+                 destinations: [{match: {kuma.io/service: mute}}], conf: {interval: 10s, timeout: 1500ms, unhealthyThreshold: 1, \
+                 healthyThreshold: 1, failTrafficOnPanic: true, http: {path: /}}}";
+    site.apply_and_wait(check).await.unwrap();
+    let instance = TcpListener::bind((zone, 0)).await.unwrap();
+    let port = instance.local_addr().unwrap().port();
+    let mute = format!(
+        "{{type: Dataplane, mesh: default, name: mute, networking: {{address: {zone}, \
+         inbound: [{{port: {port}, tags: {{kuma.io/service: mute, kuma.io/protocol: http}}}}]}}}}"
+    );
+    let client = site.zone_client(ZONE).unwrap();
+    client.apply(mute, |n, _| n.to_string()).await.unwrap();
+    let told = wait_until("mute.mesh is told", DEADLINE, || resolved("mute.mesh")).await;
+    let url = format!("http://{}/", told.unwrap());
+    let answer = HttpProbe::new().get(&url, None).await;
+    assert_eq!(answer.map(|answer| answer.status.as_u16()), Ok(503));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -207,6 +250,8 @@ async fn inside() {
         let what = format!("{nowhere} is refused");
         wait_until(&what, DEADLINE, refused).await.unwrap();
     }
+
+    a_name_is_told_when_its_listener_is_open(&site, zone).await;
 
     // A gateway of another mesh, by the name that it has and by the one that it is given.
     let mtls = "type: Mesh\nname: default\nmtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}\n";

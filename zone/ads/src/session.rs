@@ -2,13 +2,14 @@
 //!
 //! The session compares what Envoy holds with what it shall hold, and sends whatever may go now; every event is
 //! followed by the same comparison ([`plan`]), so that nothing depends on the order in which things happened. What may
-//! not go yet is decided in [`gate`], what may leave in [`leave`], what an ACK or NACK means in [`verdict`], how far the proxy is in [`progress`], when
+//! not go yet is decided in [`gate`], what new listeners need in [`opening`], what may leave in [`leave`], what an ACK or NACK means in [`verdict`], how far the proxy is in [`progress`], when
 //! something is tried again in [`wake`]. Rules: choices §4. It reads no clock: time comes as
 //! [`SessionEvent::Expired`].
 
 mod book;
 mod gate;
 mod leave;
+mod opening;
 mod plan;
 mod progress;
 mod verdict;
@@ -24,6 +25,7 @@ use crate::message::{Desired, ProxyProgress, SessionAction, SessionEvent, Sessio
 use book::Book;
 use gate::Warmth;
 use leave::Leaving;
+use opening::NamesWait;
 use progress::Progress;
 use wake::Wake;
 
@@ -46,6 +48,7 @@ pub struct Session {
     desired: Option<Arc<Desired>>,
     books: [Book; TypeUrl::ALL.len()],
     warmth: Warmth,
+    names: NamesWait,
     leaving: Leaving,
     progress: Progress,
     wake: Wake,
@@ -62,6 +65,7 @@ impl Session {
             desired: None,
             books: Default::default(),
             warmth: Warmth::default(),
+            names: NamesWait::default(),
             leaving: Leaving::default(),
             progress: Progress::default(),
             wake: Wake::default(),
@@ -81,7 +85,10 @@ impl Session {
                     return out;
                 }
             }
-            SessionEvent::Expired(Timer::Hold(id)) => self.warmth.expire(id),
+            SessionEvent::Expired(Timer::Hold(id)) => {
+                self.warmth.expire(id);
+                self.names.expire(id);
+            }
             SessionEvent::Expired(Timer::Answer(nonce)) => self.on_answer_due(nonce),
             SessionEvent::Expired(Timer::Retry { number, .. }) => self.on_retry(number),
         }

@@ -41,6 +41,7 @@ pub use inbound::probe::{follow_probes, service_probes};
 pub use interner::PartInterner;
 pub use json::{ConfigDocument, PrivateKeys};
 pub use lasting::{LastingTables, lasting_sidecar};
+pub use outbound::resolver::NAMES_TABLE;
 pub use part::{Part, PartError, PartVersion, Parts, Rendered, TypeUrl, XdsMessage};
 pub use program::{Program, Resolver};
 pub use proxy::egress::render_egress;

@@ -69,9 +69,14 @@ impl Warmth {
         }
     }
 
+    /// Number of the next timer that is set.
+    pub(super) fn next_timer(&self) -> u64 {
+        self.timers + 1
+    }
+
     /// Waits for these clusters; returns the number of a timer to be set if one of them was not waited for before.
     pub(super) fn wait_for(&mut self, blockers: BTreeSet<Blocker>) -> Option<u64> {
-        let id = self.timers + 1;
+        let id = self.next_timer();
         let mut fresh = false;
         for blocker in blockers {
             self.holds.entry(blocker).or_insert_with(|| {
@@ -115,9 +120,11 @@ impl Warmth {
 
 /// Whether a cluster is warm as soon as it has its endpoints: EDS, no health check, no secret to wait for.
 pub(super) fn warm_with_endpoints(part: &Part) -> bool {
-    if !part.secrets.is_empty() {
-        return false;
-    }
+    part.secrets.is_empty() && is_plain_eds(part)
+}
+
+/// Whether a cluster asks for its endpoints, and checks none of them before it is warm.
+pub(super) fn is_plain_eds(part: &Part) -> bool {
     Cluster::decode(part.body.clone()).is_ok_and(|cluster| {
         cluster.cluster_discovery_type
             == Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into()))

@@ -52,7 +52,10 @@ impl Session {
             TypeUrl::Route,
         ] {
             self.books[of as usize].refresh(of, parts);
-            let gated = self.gated(of, parts, &mut blockers);
+            let mut gated = self.gated(of, parts, &mut blockers);
+            if of == TypeUrl::Route {
+                self.gate_names(&mut gated);
+            }
             let removals = match of {
                 TypeUrl::ExtensionConfig => self.answers_only(of),
                 TypeUrl::ScopedRoute => Vec::new(),
@@ -218,8 +221,13 @@ impl Session {
             } else {
                 self.served_by(part, parts)
             };
+            let is_first = self.dialect == Dialect::Delta
+                && matches!(of, TypeUrl::Route | TypeUrl::ExtensionConfig)
+                && self.lacks(of, name);
             for cluster in waits_for {
-                if let Some(blocker) = self.warmth.blocker(cluster, clusters, parts) {
+                if let Some(blocker) = self.warmth.blocker(cluster, clusters, parts)
+                    && !(is_first && self.is_warming_ahead(cluster))
+                {
                     blockers.insert(blocker);
                     gated.insert(Arc::clone(name));
                 }

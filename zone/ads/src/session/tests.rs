@@ -3,6 +3,7 @@
 mod extensions;
 mod hold;
 mod model;
+mod opening;
 mod order;
 mod reject;
 mod scopes;

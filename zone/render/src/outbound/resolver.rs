@@ -42,6 +42,8 @@ use crate::wire;
 
 /// Names by which data plane programs know the listeners.
 const CONFIGURATION: &str = "_kuma:dynamicconfig";
+/// Name of the route configuration that has the names, in the form in which a proxy is sent it.
+pub const NAMES_TABLE: &str = "_kuma:dynamicconfig:*";
 const DNS: &str = "kuma:dns";
 /// Seconds for which an answer may be remembered.
 const TTL: u32 = 30;

@@ -87,6 +87,16 @@ fn address(document: &Value, name: &str) -> String {
     record["ips"][0].as_str().unwrap().to_owned()
 }
 
+/// The session that sends it knows it by that name.
+#[test]
+fn the_names_come_in_a_table_of_a_known_name() {
+    let parts = torii_render::lasting_sidecar(&clean(&socket(), &[WEB, SITE]).parts);
+    let table = parts
+        .get(TypeUrl::Route, torii_render::NAMES_TABLE)
+        .unwrap();
+    assert!(String::from_utf8_lossy(&table.body).contains("web.mesh"));
+}
+
 #[test]
 fn each_name_has_an_address_and_the_address_a_listener() {
     let rendered = clean(&socket(), &[WEB, SITE]);

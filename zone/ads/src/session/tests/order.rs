@@ -94,9 +94,8 @@ fn a_new_listener_comes_with_its_clusters_and_its_route_after_them() {
     envoy.subscribe(R, &["s"]);
     envoy.nothing();
     envoy.subscribe(E, &["green"]);
-    let endpoints = envoy.only("E+green");
+    let [endpoints, routes] = envoy.all(["E+green", "R+s"]);
     envoy.ack(&endpoints);
-    let routes = envoy.only("R+s");
     envoy.ack(&routes);
     assert_eq!(
         envoy.standing().acknowledged,
