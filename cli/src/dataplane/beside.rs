@@ -9,12 +9,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::net::TcpSocket;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use torii_dns::{DnsServer, DnsSources, Names, Suffix};
 use torii_redirect::{Beat, Heard, name_servers};
 
-use super::names::follow;
+use super::names::{NamesNews, follow};
 
 /// Pause between two looks whether Envoy takes connections already.
 const SOON: Duration = Duration::from_millis(5);
@@ -28,8 +28,8 @@ pub(crate) struct Offer {
     pub(crate) suffix: Suffix,
     /// Socket file on which Envoy serves the table of the mesh's names.
     pub(crate) names: PathBuf,
-    /// Told when those may be others.
-    pub(crate) news: Arc<Notify>,
+    /// Signs that those are about to be others.
+    pub(crate) news: Arc<NamesNews>,
     /// Envoy's port for what applications open; `None`: they name what they reach themselves.
     pub(crate) outbound: Option<u16>,
 }

@@ -1,8 +1,10 @@
 //! The names of the mesh, as the zone hands them to this machine's Envoy (names §2).
 //!
 //! They are a page of a listener on a socket file. Envoy tells nobody that a page has changed, so it is asked, with the
-//! tag of what is known: an answer without a body costs next to nothing. What the zone says to Envoy comes through this process:
-//! shortly after, the page may be another one.
+//! tag of what is known: an answer without a body costs next to nothing. The two speak through this process, which so learns
+//! when to ask.
+
+mod news;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,52 +15,45 @@ use bytes::Bytes;
 use http::header::{ETAG, HeaderValue, IF_NONE_MATCH};
 use http::{Request, StatusCode};
 use http_body_util::Empty;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use torii_dns::Names;
 
 use super::socket::ask;
+
+use news::ExpectedPages;
+pub(crate) use news::NamesNews;
 
 /// While there are none: applications wait for them.
 const SOON: Duration = Duration::from_millis(100);
 /// Pause between two questions; that of Kuma's program.
 const EVERY: Duration = Duration::from_secs(1);
 
-/// Envoy needs some milliseconds for what it is told. So it is asked after that time, then after twice as long, up to [`SOON`].
-const FIRST: Duration = Duration::from_millis(2);
-
 /// Keeps `names` as Envoy has them, for as long as somebody wants to know. Without an Envoy, or when it has no such page
-/// any more, what is known stays. `heard` tells that the zone has said something to Envoy.
+/// any more, what is known stays.
 pub(super) async fn follow(
     socket: PathBuf,
     names: watch::Sender<Option<Arc<Names>>>,
-    heard: Arc<Notify>,
+    news: Arc<NamesNews>,
 ) {
     let mut tag = None;
-    let mut pause = SOON;
+    let mut expected = ExpectedPages::new(&news);
     while !names.is_closed() {
         match look(&socket, tag.as_ref()).await {
             Ok(Some((table, new))) => {
                 tracing::info!(names = table.len(), "names of the mesh are answered");
                 names.send_replace(Some(Arc::new(table)));
                 tag = new;
+                expected.seen();
             }
             Ok(None) => {}
             Err(error) => tracing::debug!(%error, "Envoy tells no names"),
         }
-        pause = if pause < SOON {
-            pause * 2
-        } else if names.borrow().is_none() {
+        let pause = if names.borrow().is_none() {
             SOON
         } else {
             EVERY
         };
-        tokio::select! {
-            () = tokio::time::sleep(pause) => {}
-            () = heard.notified() => {
-                tokio::time::sleep(FIRST).await;
-                pause = FIRST;
-            }
-        }
+        expected.wait(pause).await;
     }
 }
 

@@ -25,7 +25,6 @@ use hyper_util::client::legacy;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::net::{UnixListener, UnixStream};
-use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use torii_auth::token;
@@ -33,6 +32,7 @@ use torii_auth::token;
 use crate::client::{ClientError, innermost, tcp, tls};
 use crate::context::HiddenText;
 
+use super::names::NamesNews;
 use super::{Admin, EndpointFailures};
 
 use body::{Leaving, Watched};
@@ -50,7 +50,7 @@ const UNAVAILABLE: &str = "14";
 #[derive(Debug)]
 pub(crate) struct Uplink {
     leaving: CancellationToken,
-    heard: Arc<Notify>,
+    news: Arc<NamesNews>,
     _serving: JoinSet<()>,
 }
 
@@ -70,7 +70,7 @@ struct ZoneRoute {
     failures: Arc<tokio::sync::Mutex<EndpointFailures>>,
     /// Reason that was logged last, so that each is told once; empty while the zone serves the proxy.
     told: Arc<Mutex<String>>,
-    heard: Arc<Notify>,
+    news: Arc<NamesNews>,
 }
 
 impl Uplink {
@@ -98,7 +98,7 @@ impl Uplink {
             .http2_keep_alive_interval(PING_EVERY)
             .http2_keep_alive_timeout(PING_TIMEOUT)
             .build(connector);
-        let (leaving, heard) = (CancellationToken::new(), Arc::new(Notify::new()));
+        let (leaving, news) = (CancellationToken::new(), Arc::<NamesNews>::default());
         let way = Arc::new(ZoneRoute {
             client,
             zone: zone.clone(),
@@ -107,21 +107,21 @@ impl Uplink {
             leaving: leaving.clone(),
             failures: Arc::new(tokio::sync::Mutex::new(EndpointFailures::of(admin))),
             told: Arc::default(),
-            heard: heard.clone(),
+            news: news.clone(),
         });
         let listener = UnixListener::bind(socket)?;
         let mut serving = JoinSet::new();
         serving.spawn(accept(listener, way));
         Ok(Self {
             leaving,
-            heard,
+            news,
             _serving: serving,
         })
     }
 
-    /// Told when the zone has said something to Envoy.
-    pub(crate) fn heard(&self) -> Arc<Notify> {
-        self.heard.clone()
+    /// Signs in the streams that the names of the mesh change.
+    pub(crate) fn news(&self) -> Arc<NamesNews> {
+        self.news.clone()
     }
 
     /// Says goodbye: the streams end in good order, by which the zone knows that the proxy does not come back, and Envoy
@@ -192,7 +192,7 @@ impl ZoneRoute {
                     tracing::info!("the zone serves this proxy");
                 }
                 response.map(|body| {
-                    Either::Left(Watched::new(body, self.told.clone(), self.heard.clone()))
+                    Either::Left(Watched::new(body, self.told.clone(), self.news.clone()))
                 })
             }
             Err(error) => self.failed(&innermost(&error)),
@@ -202,7 +202,7 @@ impl ZoneRoute {
     /// The same request, to the zone, with the token of now.
     fn address(&self, request: Request<Incoming>) -> Result<Request<Said>, String> {
         let (mut head, body) = request.into_parts();
-        let body = Leaving::new(body, self.leaving.clone());
+        let body = Leaving::new(body, self.leaving.clone(), self.news.clone());
         let body = if head.uri.path() == reports::PATH {
             Either::Right(Supplemented::new(body, self.failures.clone()))
         } else {

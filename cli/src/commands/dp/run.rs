@@ -358,7 +358,7 @@ impl Run {
                 server,
                 suffix: self.dns_own_suffix.clone().unwrap_or_default(),
                 names: sockets.names(),
-                news: uplink.heard(),
+                news: uplink.news(),
                 outbound: proxy.outbound,
             })
         });

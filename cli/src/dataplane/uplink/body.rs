@@ -6,23 +6,25 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
-use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use super::note_refusal;
+use crate::dataplane::names::NamesNews;
 
 /// Body of a stream to the zone. Ends in good order when the proxy leaves, or Envoy itself has ended the stream so; when it is gone or
 /// hangs, the zone is told that the stream has broken, and misses the proxy.
 pub(super) struct Leaving {
     body: Incoming,
     left: Pin<Box<WaitForCancellationFutureOwned>>,
+    news: Arc<NamesNews>,
 }
 
 impl Leaving {
-    pub(super) fn new(body: Incoming, leaving: CancellationToken) -> Self {
+    pub(super) fn new(body: Incoming, leaving: CancellationToken, news: Arc<NamesNews>) -> Self {
         Self {
             body,
             left: Box::pin(leaving.cancelled_owned()),
+            news,
         }
     }
 }
@@ -39,7 +41,11 @@ impl Body for Leaving {
             return Poll::Ready(None);
         }
         match ready!(Pin::new(&mut self.body).poll_frame(context)) {
-            Some(Ok(frame)) => Poll::Ready(Some(Ok(frame))),
+            Some(Ok(frame)) => {
+                self.news
+                    .envoy_said(frame.data_ref().map_or(&[], |data| data));
+                Poll::Ready(Some(Ok(frame)))
+            }
             // hyper takes a cancelled stream, and a connection that is closed, for an end as well.
             None if self.body.is_end_stream() => Poll::Ready(None),
             None | Some(Err(_)) => Poll::Ready(Some(Err(Broken))),
@@ -56,12 +62,12 @@ pub(super) struct Broken;
 pub(super) struct Watched {
     body: Incoming,
     told: Arc<Mutex<String>>,
-    heard: Arc<Notify>,
+    news: Arc<NamesNews>,
 }
 
 impl Watched {
-    pub(super) fn new(body: Incoming, told: Arc<Mutex<String>>, heard: Arc<Notify>) -> Self {
-        Self { body, told, heard }
+    pub(super) fn new(body: Incoming, told: Arc<Mutex<String>>, news: Arc<NamesNews>) -> Self {
+        Self { body, told, news }
     }
 }
 
@@ -79,7 +85,9 @@ impl Body for Watched {
                 Some(trailers) => {
                     note_refusal(&self.told, trailers);
                 }
-                None => self.heard.notify_one(),
+                None => self
+                    .news
+                    .zone_said(frame.data_ref().map_or(&[], |data| data)),
             }
         }
         polled
