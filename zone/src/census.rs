@@ -91,6 +91,16 @@ impl Census {
         self.reports.changes()
     }
 
+    /// Waits until no proxy has anything on its way.
+    pub(crate) async fn at_rest(&self) {
+        let mut proxies = self.reports.changes();
+        let is_busy = |known: &CountedProxies| {
+            let pending = known.states.get(&ProxyState::Pending);
+            pending.is_some_and(|count| *count > 0)
+        };
+        while is_busy(&self.refreshed()) && proxies.changed().await.is_ok() {}
+    }
+
     /// Keeps the metrics up to date, also while nobody reads. Ends with the engine.
     pub(crate) async fn follow(self) {
         let mut picture = self.picture.clone();

@@ -319,6 +319,8 @@ impl Engine {
             let ingresses = sidecars.extract_if(.., |id| id.is_ingress()).collect();
             self.render_now(ingresses, &generated).await;
             self.offer.put(self.index.available());
+            // The keeper that this wakes is next on this very thread, and would wait until all others are rendered.
+            tokio::task::yield_now().await;
         }
         proxies.extend(sidecars);
         self.render(proxies, generated).await;

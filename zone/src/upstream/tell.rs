@@ -1,5 +1,7 @@
 //! The status stream: what each proxy of the zone has, told to the global as it changes. Nothing is told on a timer.
 
+use std::time::Duration;
+
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
@@ -13,6 +15,10 @@ use torii_sync::kuma::MESSAGE_LIMIT;
 use super::{Upstream, UpstreamStatus, connect};
 use crate::census::News;
 use crate::regen::Generated;
+
+/// Longest time that news waits while Envoys take in a change. Each step of each of them would be a report, and whoever waits for the
+/// change wants to hear of its end.
+const GATHER: Duration = Duration::from_millis(25);
 
 /// Runs the stream until it ends; says why. A global without this service (Kuma's) is asked no more on this connection.
 pub(super) async fn run(upstream: &Upstream, channel: Channel) -> String {
@@ -76,6 +82,7 @@ async fn write(upstream: &Upstream, queue: mpsc::Sender<ZoneReport>) {
             Ok(()) = rivals.changed() => {}
             else => return,
         }
+        let _ = tokio::time::timeout(GATHER, upstream.census.at_rest()).await;
     }
 }
 

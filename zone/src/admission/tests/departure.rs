@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tonic::Code;
 
-use torii_ads::Absence;
+use torii_ads::{Absence, ProxyEvent, ProxyProgress};
 use torii_keep::Keeper as _;
 use torii_render::Program;
 use torii_runtime::clock;
@@ -71,6 +71,31 @@ async fn a_proxy_that_is_lost_is_missed_until_it_is_back_or_its_dataplane_is_del
     zone.commit(vec![gone], None).await;
     zone.settled().await;
     assert_eq!(reason(&census()), None);
+    zone.end().await;
+}
+
+#[tokio::test]
+async fn the_zone_is_at_rest_when_no_proxy_that_is_there_has_anything_on_its_way() {
+    let zone = TestZone::following().await;
+    let door = &zone.door;
+    let census = Census::new(
+        door.engine.picture(),
+        door.slots.clone(),
+        door.reports.clone(),
+    );
+    let stream = brings(&zone, "gw", &token("gw"), "edge").await.unwrap();
+    let reporter = door.reports.open(stream.key.clone(), String::new());
+    let progress = ProxyProgress {
+        pending: true,
+        ..ProxyProgress::default()
+    };
+    reporter.report(ProxyEvent::Standing(progress));
+    zone.settled().await;
+    let mut at_rest = std::pin::pin!(census.at_rest());
+    assert!(futures::poll!(&mut at_rest).is_pending());
+    drop(reporter);
+    assert!(futures::poll!(&mut at_rest).is_ready());
+    drop(stream);
     zone.end().await;
 }
 
