@@ -1,17 +1,21 @@
 //! The way of a name: written in the zone west, asked for in the zone east.
 
+mod changes;
+
 use std::error::Error;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
-use torii_cli::playground::{self, HttpProbe, Server, Site, SiteOptions, Watcher};
+use torii_cli::playground::{HttpProbe, Server, Site, SiteOptions, Watcher};
 
-use crate::accounts::cpu_seconds;
 use crate::figures::{Figures, at, millis};
 use crate::number;
+
+use changes::last_service;
 
 /// The word by which this program knows that it is in a network of its own.
 pub(crate) const INSIDE: &str = "--inside";
@@ -33,8 +37,6 @@ const MTLS: &str =
     "type: Mesh\nname: names\nmtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}\n";
 /// A change that is not seen for this long is lost.
 const LOST: Duration = Duration::from_secs(60);
-/// Before a change: what followed from the one before is over.
-const REST: Duration = Duration::from_millis(200);
 /// Between two looks.
 const LOOK: Duration = Duration::from_millis(1);
 const CHANGES: usize = 100;
@@ -100,9 +102,10 @@ impl Stage {
             "type: ZoneIngress\nname: way-in\nnetworking: {{address: {west}, port: 10001, advertisedAddress: {west}, advertisedPort: 10001}}\n"
         );
         let ingress = site.proxy("west", "way-in", &ingress).await?;
-        let shelf = site.proxy("west", "shelf", &shelf(west, 0)).await?;
+        let shelf = site.proxy("west", "shelf", &shelf(west, 0, None)).await?;
         // Its own token is good for the first name alone.
-        let services = (0..=number("TORII_BENCH_CHANGES", CHANGES)).map(|n| format!("shelf-{n}"));
+        let services = 0..=last_service(number("TORII_BENCH_CHANGES", CHANGES));
+        let services = services.map(|n| format!("shelf-{n}"));
         let services: Vec<String> = services.collect();
         let claims =
             json!({ "mesh": "names", "tags": { "kuma.io/service": services }, "validFor": "1h" });
@@ -126,21 +129,8 @@ impl Stage {
         let changes = number("TORII_BENCH_CHANGES", CHANGES);
         // The start of the proxies is not measured.
         answered(0).await?;
-        let (mut names, mut routes) = (Vec::new(), Vec::new());
-        let before = self.envoys_seconds().await?;
-        for change in 1..=changes {
-            names.push(millis(self.new_name(change).await?));
-            routes.push(millis(self.new_route(change).await?));
-        }
-        let envoys = Duration::from_secs_f64(self.envoys_seconds().await? - before);
-        names.sort_by(f64::total_cmp);
-        routes.sort_by(f64::total_cmp);
-        figures.add("name_to_answer_p50_ms", at(&names, 0.5));
-        figures.add("name_to_answer_p99_ms", at(&names, 0.99));
-        figures.add("route_to_answer_p50_ms", at(&routes, 0.5));
-        figures.add("name_ratio", at(&names, 0.5) / at(&routes, 0.5));
-        figures.add("name_envoy_cpu_ms", millis(envoys) / changes as f64);
-        self.cross_zone(changes, figures).await
+        self.changes(changes, figures).await?;
+        self.cross_zone(last_service(changes), figures).await
     }
 
     /// Processes of `torii dp run` on the way of a name.
@@ -148,52 +138,6 @@ impl Stage {
         let client = Some(self.client.0.id());
         let proxies = [self.shelf.id().await, self.ingress.id().await, client];
         proxies.into_iter().flatten().collect()
-    }
-
-    /// CPU time of their Envoys so far: no control plane makes a name cost less. Routes of gateways do not concern them.
-    async fn envoys_seconds(&self) -> Result<f64, Box<dyn Error>> {
-        let mut seconds = 0.0;
-        for proxy in self.proxies().await {
-            let mut children = Command::new("pgrep");
-            let children = children.args(["--parent", &proxy.to_string()]).output()?;
-            seconds += cpu_seconds(String::from_utf8(children.stdout)?.trim().parse()?)?;
-        }
-        Ok(seconds)
-    }
-
-    /// From the write of a service that nobody knew to an application's answer in the other zone, by its name.
-    async fn new_name(&self, change: usize) -> Result<Duration, Box<dyn Error>> {
-        let client = self.site.zone_client("west")?;
-        tokio::time::sleep(REST).await;
-        let started = Instant::now();
-        client
-            .apply(shelf(self.west, change), |n, _| n.to_string())
-            .await?;
-        answered(change).await?;
-        Ok(started.elapsed())
-    }
-
-    /// From the write of a route's header to the first good answer with it: what an error takes says nothing.
-    async fn new_route(&self, change: usize) -> Result<Duration, Box<dyn Error>> {
-        let client = self.site.client()?;
-        let value = change.to_string();
-        let route = playground::route_with_header("x-change", &value);
-        tokio::time::sleep(REST).await;
-        let started = Instant::now();
-        client.apply(route, |n, _| n.to_string()).await?;
-        while started.elapsed() < LOST {
-            let answer = self.site.ask("east", "/").await?;
-            if answer.status != 200 {
-                return Err(
-                    format!("the gateway answers {}: {}", answer.status, answer.body).into(),
-                );
-            }
-            if answer.header("x-change") == value {
-                return Ok(started.elapsed());
-            }
-            tokio::time::sleep(LOOK).await;
-        }
-        Err("a changed route was not seen within a minute".into())
     }
 
     /// Requests from zone to zone: with everything that runs, and with Envoys alone, which have the same configuration. All that is
@@ -227,15 +171,18 @@ impl Stage {
         for zone in self.site.zones() {
             zone.control_plane.freeze(still).await;
         }
-        // Only the process itself: its Envoy goes on.
-        let signal = if still { "-STOP" } else { "-CONT" };
         for id in self.proxies().await {
-            Command::new("kill")
-                .args([signal, &id.to_string()])
-                .status()?;
+            stand_still(id, still)?;
         }
         Ok(())
     }
+}
+
+/// Stops a `torii dp run`, or lets it go on. Only the process itself: its Envoy serves meanwhile.
+fn stand_still(proxy: u32, still: bool) -> Result<(), Box<dyn Error>> {
+    let proxy = Pid::from_raw(proxy.try_into()?).ok_or("no process has the number 0")?;
+    let signal = if still { Signal::STOP } else { Signal::CONT };
+    Ok(kill_process(proxy, signal)?)
 }
 
 /// Milliseconds of a request, one after the other.
@@ -253,11 +200,18 @@ async fn median(probe: &HttpProbe, url: &str, requests: usize) -> Result<f64, Bo
     Ok(at(&times, 0.5))
 }
 
-/// The proxy in west, beside the site's application, whose service has another name after each change.
-fn shelf(address: Ipv4Addr, change: usize) -> String {
+/// The proxy in west, beside the site's application, with one service or two; each is known by its number.
+fn shelf(address: Ipv4Addr, first: usize, second: Option<usize>) -> String {
+    let inbound = |port: usize, service: usize| {
+        format!(
+            "  - {{port: {port}, servicePort: 5000, serviceAddress: {address}, \
+             tags: {{kuma.io/service: shelf-{service}, kuma.io/protocol: http}}}}\n"
+        )
+    };
+    let first = inbound(5_201, first);
+    let second = second.map_or_else(String::new, |service| inbound(20_000 + service, service));
     format!(
-        "type: Dataplane\nmesh: names\nname: shelf\nnetworking:\n  address: {address}\n  inbound:\n  - {{port: 5201, servicePort: 5000, \
-         serviceAddress: {address}, tags: {{kuma.io/service: shelf-{change}, kuma.io/protocol: http}}}}\n"
+        "type: Dataplane\nmesh: names\nname: shelf\nnetworking:\n  address: {address}\n  inbound:\n{first}{second}"
     )
 }
 
