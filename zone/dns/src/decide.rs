@@ -2,11 +2,14 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use crate::wire::{self, Code, DnsAnswer, DnsQuestion, is_question};
+use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::RecordType;
+
+use crate::wire::{self, DnsAnswer, DnsQuestion, is_question};
 use crate::{Names, Suffix};
 
 /// TTL of negative answers, in seconds: a service may come at any time.
-const NONE_IS_GOOD: u32 = 5;
+const NONE_IS_GOOD: u16 = 5;
 
 /// Transport of a question and its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,21 +45,25 @@ pub(crate) fn decide(
         return Decision::Forward;
     };
     let known = names.and_then(|names| Some((names.addresses(question.name())?, names.ttl())));
-    let zone = suffix.name.as_ref().filter(|zone| question.is_within(zone));
+    let zone = suffix
+        .name
+        .as_ref()
+        .filter(|zone| zone.zone_of(question.name()));
+    let room = room(&question, over);
     let answer = match known {
-        Some((addresses, ttl)) => known_name(&question, (addresses, ttl), leads, true),
+        Some((addresses, ttl)) => known_name(question, (addresses, ttl), leads, true),
         // "Does not exist" would be remembered.
         None if names.is_none() && zone.is_some() => {
-            DnsAnswer::new(&question, Code::ServerFailure, false)
+            DnsAnswer::new(question, ResponseCode::ServFail, false)
         }
         None if suffix.own && zone.is_some() => {
-            let mut answer = DnsAnswer::new(&question, Code::NoSuchName, true);
+            let mut answer = DnsAnswer::new(question, ResponseCode::NXDomain, true);
             answer.nothing(zone, NONE_IS_GOOD);
             answer
         }
         None => return Decision::Forward,
     };
-    Decision::Answer(answer.finish(room(&question, over)))
+    Decision::Answer(answer.finish(room))
 }
 
 /// Replaces another server's `answer` where that says only that the name stands for one of the mesh (CNAME): Kubernetes has
@@ -69,25 +76,27 @@ pub(crate) fn led_into_mesh(
     over: AskedOver,
 ) -> Option<Vec<u8>> {
     let question = DnsQuestion::read(packet)?;
-    if ![wire::A, wire::AAAA].contains(&question.kind) {
+    if !question.kind().is_ip_addr() {
         return None;
     }
     let addresses = names.addresses(&wire::alias(answer)?)?;
-    let answer = known_name(&question, (addresses, names.ttl()), leads, false);
-    Some(answer.finish(room(&question, over)))
+    let room = room(&question, over);
+    let answer = known_name(question, (addresses, names.ttl()), leads, false);
+    Some(answer.finish(room))
 }
 
 /// The addresses that are asked for and lead to it, of those that a name has; `own`: the name is one of the mesh.
-fn known_name<'a>(
-    question: &'a DnsQuestion<'a>,
+fn known_name(
+    question: DnsQuestion,
     (addresses, ttl): (&[IpAddr], u32),
     leads: fn(Ipv6Addr) -> bool,
     own: bool,
-) -> DnsAnswer<'a> {
-    let mut answer = DnsAnswer::new(question, Code::NoError, own);
+) -> DnsAnswer {
+    let kind = question.kind();
+    let mut answer = DnsAnswer::new(question, ResponseCode::NoError, own);
     let mut wanted = addresses
         .iter()
-        .filter(|address| is_wanted(address, question.kind))
+        .filter(|address| is_wanted(address, kind))
         .filter(|address| match address {
             IpAddr::V4(_) => true,
             IpAddr::V6(address) => leads(*address),
@@ -101,20 +110,20 @@ fn known_name<'a>(
 }
 
 /// Returns the length that an answer may have, in bytes.
-fn room(question: &DnsQuestion<'_>, over: AskedOver) -> usize {
+fn room(question: &DnsQuestion, over: AskedOver) -> usize {
     match over {
         AskedOver::Udp => question.room(),
         AskedOver::Tcp => usize::from(u16::MAX),
     }
 }
 
-fn is_wanted(address: &IpAddr, kind: u16) -> bool {
+fn is_wanted(address: &IpAddr, kind: RecordType) -> bool {
     let own = if address.is_ipv4() {
-        wire::A
+        RecordType::A
     } else {
-        wire::AAAA
+        RecordType::AAAA
     };
-    [own, wire::ANY].contains(&kind)
+    [own, RecordType::ANY].contains(&kind)
 }
 
 #[cfg(test)]

@@ -3,14 +3,15 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
+use hickory_proto::rr::Name;
 use serde::Deserialize;
 
-use crate::wire::WireName;
+use crate::wire;
 
 /// A table of names and their addresses.
 #[derive(Debug, Default)]
 pub struct Names {
-    records: HashMap<WireName, Vec<IpAddr>>,
+    records: HashMap<Name, Vec<IpAddr>>,
     ttl: u32,
 }
 
@@ -47,9 +48,9 @@ impl Names {
     pub fn parse(json: &[u8]) -> Result<Self, NamesError> {
         let document: Document = serde_json::from_slice(json)?;
         let entries = document.records.unwrap_or_default();
-        let mut records: HashMap<WireName, Vec<IpAddr>> = HashMap::with_capacity(entries.len());
+        let mut records: HashMap<Name, Vec<IpAddr>> = HashMap::with_capacity(entries.len());
         for entry in entries {
-            let Some(name) = WireName::new(&entry.name) else {
+            let Some(name) = wire::name(&entry.name) else {
                 tracing::warn!(name = entry.name, "this is no name for DNS: it is left out");
                 continue;
             };
@@ -83,8 +84,8 @@ impl Names {
         [of_family(true), of_family(false)].into_iter().flatten()
     }
 
-    /// The addresses of a name in lower case as it travels; `None`: it is none of the mesh.
-    pub(crate) fn addresses(&self, name: &[u8]) -> Option<&[IpAddr]> {
+    /// The addresses of a name, however it is spelt; `None`: it is none of the mesh.
+    pub(crate) fn addresses(&self, name: &Name) -> Option<&[IpAddr]> {
         self.records.get(name).map(Vec::as_slice)
     }
 
@@ -103,7 +104,7 @@ fn is_mapped(address: &IpAddr) -> bool {
 #[derive(Clone, Debug)]
 pub struct Suffix {
     /// `None`: none that anybody knows of.
-    pub(crate) name: Option<WireName>,
+    pub(crate) name: Option<Name>,
     /// Nobody else is asked.
     pub(crate) own: bool,
 }
@@ -114,11 +115,11 @@ impl Suffix {
     /// # Errors
     /// When it is no name.
     pub fn own(name: &str) -> Result<Self, String> {
-        let wire = WireName::new(name.trim_start_matches('.'));
-        let wire =
-            wire.ok_or_else(|| format!("{name:?} is no name, as mesh or mesh.example.com"))?;
+        let read = wire::name(name.trim_start_matches('.'));
+        let read =
+            read.ok_or_else(|| format!("{name:?} is no name, as mesh or mesh.example.com"))?;
         Ok(Self {
-            name: Some(wire),
+            name: Some(read),
             own: true,
         })
     }
@@ -128,7 +129,7 @@ impl Default for Suffix {
     /// Suffix that zones have unless they say otherwise. Others may know more such names.
     fn default() -> Self {
         Self {
-            name: WireName::new("mesh"),
+            name: wire::name("mesh"),
             own: false,
         }
     }
@@ -146,17 +147,11 @@ mod tests {
                 {"name":"a..b","ips":["240.0.0.4"]}],"ttl":7,"extraLabels":{"mesh":"default"}}"#,
         )
         .unwrap();
+        let name = |text| wire::name(text).unwrap();
         let two: [IpAddr; 2] = ["240.0.0.2".parse().unwrap(), "fd00:240::2".parse().unwrap()];
-        assert_eq!(
-            names.addresses(b"\x07backend\x04mesh\0"),
-            Some(two.as_slice())
-        );
-        assert!(
-            names
-                .addresses(b"\x13echo_default_svc_80\x04mesh\0")
-                .is_some()
-        );
-        assert_eq!(names.addresses(b"\x04mesh\0"), None);
+        assert_eq!(names.addresses(&name("BackEnd.mesh")), Some(two.as_slice()));
+        assert!(names.addresses(&name("echo_default_svc_80.mesh")).is_some());
+        assert_eq!(names.addresses(&name("mesh")), None);
         assert_eq!((names.len(), names.ttl()), (2, 7));
     }
 

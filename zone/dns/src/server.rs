@@ -1,5 +1,7 @@
 //! The sockets, and who answers what comes in.
 
+mod batch;
+
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -13,6 +15,8 @@ use crate::decide::{AskedOver, Decision, decide, led_into_mesh};
 use crate::upstream::{AskingPlace, OwnServers, read_message, write_message};
 use crate::wire::failure;
 use crate::{Names, Suffix};
+
+use batch::AnswerBatch;
 
 /// Longer questions there are none: the longest name has 255 bytes.
 const QUESTION: usize = 4096;
@@ -127,37 +131,44 @@ impl Answering {
 async fn datagrams(socket: Arc<UdpSocket>, answering: Arc<Answering>) {
     let mut buffer = vec![0; QUESTION];
     let mut asking = JoinSet::new();
+    let mut answers = AnswerBatch::default();
     loop {
-        let (length, from) = match socket.recv_from(&mut buffer).await {
-            Ok(received) => received,
-            Err(error) => {
-                tracing::warn!(%error, "a question for a name cannot be read");
-                tokio::time::sleep(Duration::from_millis(100)).await;
-                continue;
-            }
-        };
+        let mut next = socket.recv_from(&mut buffer).await;
         while asking.try_join_next().is_some() {}
-        let packet = &buffer[..length];
-        let answer = match answering.decide(packet, AskedOver::Udp) {
-            Decision::Answer(answer) => Some(answer),
-            Decision::Ignore => None,
-            Decision::Forward => match answering.upstream.place() {
-                None => Some(failure(packet)),
-                Some(place) => {
-                    let (packet, socket, answering) =
-                        (packet.to_vec(), socket.clone(), answering.clone());
-                    asking.spawn(async move {
-                        let answer = answering.pass_on(&packet, AskedOver::Udp, &place).await;
-                        let _ = socket.send_to(&answer, from).await;
-                    });
-                    None
+        // Those that are there already: nobody waits for others to come.
+        for read in 1.. {
+            let (length, from) = match next {
+                Ok(received) => received,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+                Err(error) => {
+                    tracing::warn!(%error, "a question for a name cannot be read");
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                    break;
                 }
-            },
-        };
-        if let Some(answer) = answer {
-            // Who does not wait for it any more misses nothing.
-            let _ = socket.send_to(&answer, from).await;
+            };
+            let packet = &buffer[..length];
+            match answering.decide(packet, AskedOver::Udp) {
+                Decision::Answer(answer) => answers.push(from, answer),
+                Decision::Ignore => {}
+                Decision::Forward => match answering.upstream.place() {
+                    None => answers.push(from, failure(packet)),
+                    Some(place) => {
+                        let (packet, socket, answering) =
+                            (packet.to_vec(), socket.clone(), answering.clone());
+                        asking.spawn(async move {
+                            let answer = answering.pass_on(&packet, AskedOver::Udp, &place).await;
+                            // Who does not wait for it any more misses nothing.
+                            let _ = socket.send_to(&answer, from).await;
+                        });
+                    }
+                },
+            }
+            if read == AnswerBatch::MOST {
+                break;
+            }
+            next = socket.try_recv_from(&mut buffer);
         }
+        answers.send(&socket).await;
     }
 }
 

@@ -15,6 +15,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use crate::decide::AskedOver;
 
+use crate::wire::{is_answer, is_refusal};
+
 /// Time limit for the answer of one server.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// The same for one that was silent a moment ago, where others are left. It may have been slow once, and know names that those do
@@ -110,13 +112,6 @@ impl OwnServers {
     }
 }
 
-/// Whether another server may know better: SERVFAIL, NOTIMP, REFUSED.
-fn is_refusal(answer: &[u8]) -> bool {
-    answer
-        .get(3)
-        .is_some_and(|flags| [2, 4, 5].contains(&(flags & 0x0f)))
-}
-
 async fn ask_udp(server: SocketAddr, question: &[u8]) -> io::Result<Vec<u8>> {
     let any: IpAddr = match server {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
@@ -176,56 +171,4 @@ fn with_id(message: &[u8], id: u16) -> Vec<u8> {
         *bytes = id.to_be_bytes();
     }
     message
-}
-
-/// Whether it has the question's id, and the question in it, if any is there.
-fn is_answer(answer: &[u8], question: &[u8]) -> bool {
-    let is_response = answer.get(2).is_some_and(|flags| flags & 0x80 != 0);
-    if answer.len() < 12 || !is_response || id(answer) != id(question) {
-        return false;
-    }
-    let asked = asked(question);
-    let repeated = answer.get(12..12 + asked.len());
-    let errs = answer[4..6] == [0, 0];
-    errs || repeated.is_some_and(|repeated| repeated.eq_ignore_ascii_case(asked))
-}
-
-/// The question in a message: the bytes of its name, type and class.
-fn asked(message: &[u8]) -> &[u8] {
-    let rest = message.get(12..).unwrap_or_default();
-    let mut at = 0;
-    while let Some(length) = rest.get(at).filter(|length| **length != 0) {
-        at += 1 + usize::from(*length);
-    }
-    rest.get(..at + 5).unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_answer_is_to_the_question_that_was_asked() {
-        let question =
-            b"\x12\x34\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x01a\x04mesh\x00\x00\x01\x00\x01";
-        let mut answer = question.to_vec();
-        assert!(!is_answer(&answer, question));
-        answer[2] |= 0x80;
-        assert!(is_answer(&answer, question));
-        answer.extend(b"and more");
-        answer[13] = b'A';
-        assert!(is_answer(&answer, question));
-        answer[13] = b'b';
-        assert!(!is_answer(&answer, question));
-        answer[13] = b'a';
-        answer[0] = 0;
-        assert!(!is_answer(&answer, question));
-        for odd in [
-            &b""[..],
-            b"\x12\x34\x81",
-            &[0x12, 0x34, 0x80, 0, 0, 1, 0, 0, 0, 0, 0, 0, 60],
-        ] {
-            assert!(!is_answer(odd, question));
-        }
-    }
 }
