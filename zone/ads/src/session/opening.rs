@@ -13,7 +13,7 @@ use super::{Session, gate};
 /// Wait of a new table of names for listeners.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum NamesWait {
-    /// There is none that waits.
+    /// No table waits.
     #[default]
     No,
     /// Until the hold of this number or a later one is over, however many listeners keep coming.
