@@ -32,6 +32,8 @@ pub(crate) struct Offer {
     pub(crate) news: Arc<NamesNews>,
     /// Envoy's port for what applications open; `None`: they name what they reach themselves.
     pub(crate) outbound: Option<u16>,
+    /// Envoy's port for what comes from outside; `None`: nothing is led there.
+    pub(crate) inbound: Option<u16>,
 }
 
 /// The names that are answered; `None`: the zone has not told any yet.
@@ -59,6 +61,7 @@ impl Beside {
             servers: watch::Sender::new(name_servers()),
             dns: offer.server.as_ref().and_then(|server| server.port().ok()),
             outbound: offer.outbound,
+            inbound: offer.inbound,
         });
         let (mut answered, mut following) = (None, None);
         if let Some(server) = offer.server {
@@ -117,6 +120,7 @@ struct Presence {
     /// Port for questions; `None`: it answers none.
     dns: Option<u16>,
     outbound: Option<u16>,
+    inbound: Option<u16>,
 }
 
 /// The rules' answer to a beat.
@@ -127,6 +131,8 @@ struct BeatReceipt {
     other_outbound: Option<u16>,
     /// The same for questions.
     other_dns: Option<u16>,
+    /// The same for what comes from outside.
+    other_inbound: Option<u16>,
 }
 
 impl BeatReceipt {
@@ -135,6 +141,7 @@ impl BeatReceipt {
         heard: Heard::Yes,
         other_outbound: None,
         other_dns: None,
+        other_inbound: None,
     };
 }
 
@@ -206,6 +213,9 @@ impl Presence {
             heard,
             other_outbound,
             other_dns,
+            other_inbound: self
+                .inbound
+                .and_then(|own| beat.other_port_of_arrivals(own)),
         })
     }
 
@@ -223,6 +233,13 @@ impl Presence {
                 "this machine's rules lead questions for names to port {other}, and this proxy answers on {own}: names of the mesh are \
                  not found, and none at all with --fail-closed; start it with --dns-port {other}, or run `torii install \
                  transparent-proxy` once more, with --redirect-dns-port {own}"
+            );
+        }
+        if let Some((own, other)) = self.inbound.zip(receipt.other_inbound) {
+            tracing::warn!(
+                "this machine's rules lead what comes from outside to port {other}, and this proxy takes it on {own}: nobody reaches its \
+                 services; give the Dataplane `redirectPortInbound: {other}`, or run `torii install transparent-proxy` once more, with \
+                 --redirect-inbound-port {own}"
             );
         }
         if self.outbound.is_none() {
@@ -328,6 +345,7 @@ mod tests {
             servers: watch::Sender::new(Vec::new()),
             dns: Some(15053),
             outbound: Some(port),
+            inbound: None,
         });
         let (known, of_envoy) = watch::channel(None);
         let (answers, mut names) = watch::channel(None);
@@ -349,6 +367,7 @@ mod tests {
             names: PathBuf::from("/nowhere/names.sock"),
             news: Arc::default(),
             outbound: None,
+            inbound: None,
         });
         let mut names = beside.names().unwrap();
         assert!(names.has_changed().is_ok(), "somebody asks for them");

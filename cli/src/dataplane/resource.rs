@@ -65,6 +65,8 @@ pub(crate) struct StartingProxy {
     pub(crate) services: BTreeSet<String>,
     /// Envoy's port for what applications open, where the machine's rules lead them to it.
     pub(crate) outbound: Option<u16>,
+    /// Envoy's port for what comes from outside, where the machine's rules lead that to it.
+    pub(crate) inbound: Option<u16>,
     /// Address at which an ingress or egress is to listen.
     pub(crate) listens: Option<SocketAddr>,
 }
@@ -174,8 +176,8 @@ impl StartingProxy {
             .decode::<Dataplane>()
             .map_err(|error| wrong(error.to_string()))?;
         let networking = spec.networking.unwrap_or_default();
-        let outbound = networking.transparent_proxying.as_ref();
-        let outbound = outbound.and_then(|ports| u16::try_from(ports.redirect_port_outbound).ok());
+        let ports = networking.transparent_proxying.unwrap_or_default();
+        let port = |number| u16::try_from(number).ok().filter(|port| *port != 0);
         let inbounds = networking.inbound.iter().map(|inbound| &inbound.tags);
         let gateway = networking.gateway.iter().map(|gateway| &gateway.tags);
         let services = gateway.chain(inbounds).filter_map(|tags| tags.get(SERVICE));
@@ -186,7 +188,8 @@ impl StartingProxy {
             name: resource.key.name,
             document: json.to_string(),
             services,
-            outbound: outbound.filter(|port| *port != 0),
+            outbound: port(ports.redirect_port_outbound),
+            inbound: port(ports.redirect_port_inbound).filter(|_| !networking.inbound.is_empty()),
             listens: None,
         })
     }

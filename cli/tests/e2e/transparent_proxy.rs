@@ -277,6 +277,8 @@ async fn reach_names() {
     logged("connections to port 15002, and this proxy takes them on 15001").await;
     assert!(!alive().contains(connections), "{}", alive());
     assert_eq!(address("backend.mesh"), "240.0.0.2");
+    install(&["--redirect-inbound-port=15007"]);
+    logged("from outside to port 15007, and this proxy takes it on 15006").await;
     install(&["--redirect-dns-port=15054"]);
     logged("names to port 15054, and this proxy answers on 15053").await;
     assert!(!alive().contains(questions), "{}", alive());

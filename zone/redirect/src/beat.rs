@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use crate::led_to_the_proxy;
 use crate::rules::{
-    ANSWERS_QUESTIONS, HEARD, LEAVES, PORT_OF_CONNECTIONS, PORT_OF_QUESTIONS, SPARES_IPV6,
-    TAKES_CONNECTIONS,
+    ANSWERS_QUESTIONS, HEARD, LEAVES, PORT_OF_ARRIVALS, PORT_OF_CONNECTIONS, PORT_OF_QUESTIONS,
+    SPARES_IPV6, TAKES_CONNECTIONS,
 };
 
 /// Anything of this machine: rules look at the port.
@@ -71,6 +71,11 @@ impl Beat {
     /// Returns the port that the rules lead questions to, if it is not the proxy's `own`. The proxy must not say that it answers them then.
     pub fn other_port_of_questions(&self, own: u16) -> Option<u16> {
         self.other_port(PORT_OF_QUESTIONS, own)
+    }
+
+    /// Returns the port that the rules lead connections from outside to, if it is not the proxy's `own`. They are refused there.
+    pub fn other_port_of_arrivals(&self, own: u16) -> Option<u16> {
+        self.other_port(PORT_OF_ARRIVALS, own)
     }
 
     /// Whether the rules know that this address is for names: then they refuse what goes there past the proxy. Where they do not, an empty

@@ -28,6 +28,8 @@ pub(crate) const SPARES_IPV6: u16 = 15059;
 pub(crate) const PORT_OF_CONNECTIONS: u16 = 15060;
 /// Sign that asks the same about questions.
 pub(crate) const PORT_OF_QUESTIONS: u16 = 15061;
+/// Sign that asks the same about what comes from outside.
+pub(crate) const PORT_OF_ARRIVALS: u16 = 15062;
 /// Timeout of a note: some beats may be late on a busy machine.
 const NOTED: &str = "10s";
 /// Timeout of a note after the proxy has said that it leaves.
@@ -58,7 +60,7 @@ pub struct Spared {
     pub inbound_ports: Vec<PortSpan>,
     /// Networks that reach this machine's ports directly.
     pub inbound_sources: Vec<IpNet>,
-    /// Ports elsewhere that are reached directly.
+    /// Ports elsewhere that are reached directly; not those of names.
     pub outbound_ports: Vec<PortSpan>,
     /// Addresses elsewhere that are reached directly.
     pub outbound_destinations: Vec<IpNet>,
@@ -121,7 +123,7 @@ impl Redirection {
         let everybody = format!("ip daddr {} accept", Ipv4Addr::BROADCAST);
         // Whatever still has such an address was not led to the proxy: it fails at once instead of after a time-out.
         let lost = self.virtual_addresses.iter().flat_map(|names| {
-            let family = if names.addr().is_ipv4() { "ip" } else { "ip6" };
+            let family = family(names);
             [
                 format!("{family} daddr {names} meta l4proto tcp reject with tcp reset"),
                 format!("{family} daddr {names} reject"),
@@ -204,6 +206,7 @@ impl Redirection {
         if self.questions != Questions::None {
             rules.push(between(PORT_OF_QUESTIONS, self.dns));
         }
+        rules.extend(self.inbound.map(|port| between(PORT_OF_ARRIVALS, port)));
         chain(text, "tell", "filter hook output priority -310", &rules);
     }
 
@@ -267,6 +270,13 @@ impl Redirection {
         if self.open {
             rules.push(format!("{CONNECTIONS} != @alive return"));
         }
+        // A name is nowhere but behind the proxy, whatever its port.
+        if !self.spared.outbound_ports.is_empty() {
+            rules.extend(self.virtual_addresses.iter().map(|names| {
+                let (family, port) = (family(names), self.outbound);
+                format!("{family} daddr {names} meta l4proto tcp redirect to :{port}")
+            }));
+        }
         rules.push("tcp dport @out_ports return".to_owned());
         rules.push("ip daddr @out4 return".to_owned());
         rules.push("ip6 daddr @out6 return".to_owned());
@@ -314,6 +324,15 @@ impl Redirection {
             Questions::All => &[""],
             Questions::None => &[],
         }
+    }
+}
+
+/// The word by which a rule looks at the addresses of this network's family.
+fn family(network: &IpNet) -> &'static str {
+    if network.addr().is_ipv4() {
+        "ip"
+    } else {
+        "ip6"
     }
 }
 

@@ -360,6 +360,7 @@ impl Run {
                 names: sockets.names(),
                 news: uplink.news(),
                 outbound: proxy.outbound,
+                inbound: proxy.inbound,
             })
         });
         tracing::info!(socket = %admin.display(), "Envoy's admin interface is a file");

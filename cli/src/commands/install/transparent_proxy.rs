@@ -83,7 +83,7 @@ pub(super) struct TransparentProxy {
     #[arg(long, value_name = "NETWORKS", value_delimiter = ',', value_parser = network)]
     exclude_inbound_ips: Vec<IpNet>,
 
-    /// Ports elsewhere that applications reach directly
+    /// Ports elsewhere that applications reach directly; names of the mesh go through the proxy at every port
     #[arg(long, value_name = "PORTS", value_delimiter = ',')]
     exclude_outbound_ports: Vec<PortSpan>,
 

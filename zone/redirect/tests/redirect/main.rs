@@ -188,6 +188,41 @@ fn a_proxy_knows_which_other_ports_the_rules_have() {
 }
 
 #[test]
+fn a_proxy_knows_where_else_the_rules_lead_what_arrives() {
+    in_a_network(
+        "a_proxy_knows_where_else_the_rules_lead_what_arrives",
+        || {
+            let other = || Beat::new().unwrap().other_port_of_arrivals(INBOUND);
+            for (inbound, found) in [
+                (Some(INBOUND), None),
+                (Some(15007), Some(15007)),
+                (None, None),
+            ] {
+                install(&Redirection {
+                    inbound,
+                    ..redirection()
+                })
+                .unwrap();
+                assert_eq!(as_user(PROXY, other), found);
+            }
+        },
+    );
+}
+
+#[test]
+fn a_port_that_is_spared_is_not_spared_for_names() {
+    in_a_network("a_port_that_is_spared_is_not_spared_for_names", || {
+        everybody();
+        install(&redirection()).unwrap();
+        let _proxy = Living::start();
+        assert_eq!(application(&format!("{WORLD}:81")), "world");
+        for name in ["240.0.0.2:81", "[fd00:240::2]:81"] {
+            assert_eq!(application(name), "proxy", "{name}");
+        }
+    });
+}
+
+#[test]
 fn rules_with_another_port_forget_that_a_proxy_lives() {
     in_a_network("rules_with_another_port_forget_that_a_proxy_lives", || {
         everybody();
