@@ -8,9 +8,11 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use prost::Message as _;
 use serde::Deserialize;
 use tokio::time::Instant;
 use torii_ads::{Unreported, supplement};
+use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
 use torii_render::service_of_cluster;
 
 use super::Admin;
@@ -43,10 +45,10 @@ impl EndpointFailures {
     }
 
     /// Returns the bytes to append to the load report that passes by.
-    pub(crate) async fn supplement(&mut self) -> Vec<u8> {
+    pub(crate) async fn supplement(&mut self, report: &[u8]) -> Vec<u8> {
         let started = Instant::now();
         if started >= self.again {
-            if let Err(error) = self.ask().await {
+            if let Err(error) = self.ask(report).await {
                 tracing::debug!(%error, "Envoy does not tell which endpoints it does not reach");
             }
             self.again = Instant::now() + (started.elapsed() * REST).min(LONGEST_REST);
@@ -54,16 +56,24 @@ impl EndpointFailures {
         self.known.supplement()
     }
 
-    async fn ask(&mut self) -> io::Result<()> {
+    async fn ask(&mut self, report: &[u8]) -> io::Result<()> {
         let counters = counters(&self.admin.get(COUNTERS).await?);
         if let Some(filter) = self.known.news(&counters) {
             let page = format!("/clusters?format=json{filter}");
             let page = self.admin.get(&page).await?;
-            self.known.read(&serde_json::from_str(&page)?);
+            self.known
+                .read(&serde_json::from_str(&page)?, &reported(report));
         }
         self.known.keep(counters);
         Ok(())
     }
+}
+
+/// Clusters that a load report names: all but those that are new since the report before it.
+fn reported(report: &[u8]) -> BTreeSet<String> {
+    let report = LoadStatsRequest::decode(report).unwrap_or_default();
+    let clusters = report.cluster_stats.into_iter();
+    clusters.map(|cluster| cluster.cluster_name).collect()
 }
 
 /// Failures that each cluster has counted, by its name in statistics.
@@ -127,7 +137,7 @@ impl FailureCounts {
         Some(few.then(filter).unwrap_or_default())
     }
 
-    fn read(&mut self, page: &ClustersPage) {
+    fn read(&mut self, page: &ClustersPage, reported: &BTreeSet<String>) {
         self.unreported.retain(|_, told| {
             told.held_back = false;
             told.failed > 0
@@ -139,11 +149,15 @@ impl FailureCounts {
                 let Some(address) = host.address.socket() else {
                     continue;
                 };
-                let count = host.failed();
+                let count = host.count("cx_connect_fail");
                 // An endpoint that was away and is back begins anew.
                 let before = known.get(&address).filter(|before| **before <= count);
+                let more = count - before.copied().unwrap_or_default();
+                // Envoy never reports what a cluster has counted before its first report. Told alone, the failures of that time
+                // would make an endpoint dead that has answered after them.
+                let one_sided = !reported.contains(&cluster.name) && host.count("rq_total") > 0;
                 let news = Unreported {
-                    failed: count - before.copied().unwrap_or_default(),
+                    failed: if one_sided { 0 } else { more },
                     held_back: host.health_status.is_held_back(),
                 };
                 if count > 0 {
@@ -234,8 +248,8 @@ struct HostHealth {
 }
 
 impl HostStatus {
-    fn failed(&self) -> u64 {
-        let counter = self.stats.iter().find(|one| one.name == "cx_connect_fail");
+    fn count(&self, name: &str) -> u64 {
+        let counter = self.stats.iter().find(|one| one.name == name);
         counter.and_then(|one| one.value.parse().ok()).unwrap_or(0)
     }
 }

@@ -1,3 +1,5 @@
+use torii_proto::envoy::config::endpoint::v3::ClusterStats;
+
 use super::*;
 
 /// Hosts by their last octet: connections that failed, and whether checks fail.
@@ -56,15 +58,24 @@ fn only_clusters_with_news_are_asked_for() {
 #[test]
 fn the_zone_hears_once_of_each_connection_that_failed() {
     let mut known = FailureCounts::default();
-    known.read(&page(DB, &[(1, 3, false), (2, 0, false)]));
+    known.read(
+        &page(DB, &[(1, 3, false), (2, 0, false)]),
+        &[DB.to_owned()].into(),
+    );
     assert_eq!(told(&mut known), [(1, 3, false)]);
     assert_eq!(told(&mut known), []);
-    known.read(&page(DB, &[(1, 5, false), (2, 1, false)]));
+    known.read(
+        &page(DB, &[(1, 5, false), (2, 1, false)]),
+        &[DB.to_owned()].into(),
+    );
     // The report could not be sent.
-    known.read(&page(DB, &[(1, 6, false), (2, 1, false)]));
+    known.read(
+        &page(DB, &[(1, 6, false), (2, 1, false)]),
+        &[DB.to_owned()].into(),
+    );
     assert_eq!(told(&mut known), [(1, 3, false), (2, 1, false)]);
     // It was away, and Envoy counts from the beginning.
-    known.read(&page(DB, &[(1, 2, false)]));
+    known.read(&page(DB, &[(1, 2, false)]), &[DB.to_owned()].into());
     assert_eq!(told(&mut known), [(1, 2, false)]);
     known.keep(counters("cluster.db_5432.upstream_cx_connect_fail: 9\n"));
     assert!(!known.failed.is_empty());
@@ -75,12 +86,45 @@ fn the_zone_hears_once_of_each_connection_that_failed() {
 #[test]
 fn whoever_is_held_back_is_told_until_he_is_not() {
     let mut known = FailureCounts::default();
-    known.read(&page(DB, &[(1, 0, true), (2, 0, false)]));
+    known.read(
+        &page(DB, &[(1, 0, true), (2, 0, false)]),
+        &[DB.to_owned()].into(),
+    );
     assert_eq!(told(&mut known), [(1, 0, true)]);
     assert_eq!(told(&mut known), [(1, 0, true)]);
     // Nothing new is counted when it is well again.
     assert!(known.news(&BTreeMap::new()).is_some());
-    known.read(&page(DB, &[(1, 0, false), (2, 0, false)]));
+    known.read(
+        &page(DB, &[(1, 0, false), (2, 0, false)]),
+        &[DB.to_owned()].into(),
+    );
     assert_eq!(told(&mut known), []);
     assert_eq!(known.news(&BTreeMap::new()), None);
+}
+
+#[test]
+fn failures_of_a_new_cluster_are_not_told_where_its_answers_are_lost() {
+    // The first of two endpoints has taken a request.
+    let page = |failed| {
+        let mut page = page(DB, &[(1, failed, false), (2, failed, false)]);
+        let (name, value) = ("rq_total".to_owned(), "1".to_owned());
+        let first = &mut page.cluster_statuses[0].host_statuses[0];
+        first.stats.push(HostCounter { name, value });
+        page
+    };
+    let report_of = |cluster: &str| {
+        let report = LoadStatsRequest {
+            cluster_stats: vec![ClusterStats {
+                cluster_name: cluster.to_owned(),
+                ..ClusterStats::default()
+            }],
+            ..LoadStatsRequest::default()
+        };
+        reported(&report.encode_to_vec())
+    };
+    let mut known = FailureCounts::default();
+    known.read(&page(6), &report_of("older"));
+    assert_eq!(told(&mut known), [(2, 6, false)]);
+    known.read(&page(8), &report_of(DB));
+    assert_eq!(told(&mut known), [(1, 2, false), (2, 2, false)]);
 }

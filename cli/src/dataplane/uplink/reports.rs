@@ -74,7 +74,8 @@ impl Reports {
         loop {
             if let Some(mut message) = self.message() {
                 if self.begun && message.first() == Some(&0) {
-                    let supplement = self.failures.lock().await.supplement().await;
+                    let report = &message[HEAD..];
+                    let supplement = self.failures.lock().await.supplement(report).await;
                     append(&mut message, &supplement);
                 }
                 self.begun = true;
