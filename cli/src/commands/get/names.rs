@@ -35,7 +35,7 @@ pub(super) async fn show(
         if names == NameList::default() {
             let place = mesh.map_or_else(String::new, |mesh| format!(" in mesh {mesh}"));
             return Err(Failure::Other(format!(
-                "nothing gives the name {wanted}{place}: `torii get names` shows those that there are"
+                "nothing gives the name {wanted}{place}: `torii get names` shows those that there are. The name of a service that has gone still resolves for an hour, and leads to nobody"
             )));
         }
     }

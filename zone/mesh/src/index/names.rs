@@ -246,7 +246,7 @@ fn given<'a>(
         let tables = index.tables();
         let departed = tables.departed.all();
         let mut just_departed = |service: &Arc<str>| {
-            let is_there = tables.services.contains(service);
+            let is_there = tables.services.contains(service) || tables.externals.has(service);
             if !is_there && around.elsewhere(mesh, service).is_none() {
                 sources.just_departed(service, &leases);
             }

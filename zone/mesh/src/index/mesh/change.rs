@@ -213,7 +213,12 @@ impl MeshIndex {
         }
         self.name_changes.add(NameChanges::all());
         for external in before.iter().chain(&new) {
-            self.touch_users(&external.service, touched);
+            let (service, tables) = (&external.service, &self.tables);
+            // Its name stays as that of any service. What instances of the same name once spoke is not forgotten for that.
+            if !tables.externals.has(service) && !tables.departed.all().contains_key(service) {
+                self.departed(service, None);
+            }
+            self.touch_users(service, touched);
         }
     }
 

@@ -217,3 +217,24 @@ fn a_name_goes_with_the_virtual_outbound_or_gateway_that_gave_it() {
     );
     assert_eq!(told_after(&[&versions], &[api]), both, "these are replaced");
 }
+
+#[test]
+fn the_name_of_a_deleted_external_service_is_told_without_a_gap_and_its_host_is_not() {
+    let mut index = Index::new("east");
+    index.apply(MESHES.map(client));
+    let told = |index: &Index, mesh: &str| -> Vec<String> {
+        let names = index.names.of(mesh).unwrap().all.keys();
+        names.map(ToString::to_string).collect()
+    };
+    // The service `c` at `db.example`, and the addresses of both names.
+    let there = Event::External(0, Some((3, 3)));
+    let used = |address, host| Event::Lease(address, Some((host, true, false)));
+    index.apply([&there, &used(1, 2), &used(2, 3)].map(made));
+    assert_eq!(told(&index, "default"), ["c.mesh", "db.example"]);
+    index.apply([made(&Event::External(0, None))]);
+    assert_eq!(told(&index, "default"), ["c.mesh"], "the global is later");
+    index.apply([made(&Event::Lease(1, Some((2, false, true))))]);
+    assert_eq!(told(&index, "default"), ["c.mesh"]);
+    index.apply([&there, &used(1, 2)].map(made));
+    assert_eq!(told(&index, "beta"), [""; 0], "back, it is of one mesh");
+}
