@@ -62,7 +62,7 @@ impl Apply {
         let sources = Sources::read(&self.files.paths(), Purpose::Write)?;
         let client = connect(&self.connection, terminal)?;
         let before = match self.wait {
-            Some(_) => Before::ask(&client).await,
+            Some(_) => Before::ask(&client).await?,
             None => Before::default(),
         };
         let body = sources.body.clone();

@@ -62,7 +62,7 @@ impl Delete {
         let keys = self.keys()?;
         let client = connect(&self.connection, terminal)?;
         let before = match self.wait {
-            Some(_) => Before::ask(&client).await,
+            Some(_) => Before::ask(&client).await?,
             None => Before::default(),
         };
         let mut revision = None;

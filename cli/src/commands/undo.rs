@@ -44,7 +44,7 @@ impl Undo {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
         let before = match self.wait {
-            Some(_) => Before::ask(&client).await,
+            Some(_) => Before::ask(&client).await?,
             None => Before::default(),
         };
         let applied = client.undo(&self.revision, self.dry_run).await?;

@@ -21,6 +21,7 @@ pub(super) const EXIT_CODES: &str = "\
 Exit codes with --wait:
   0  every gateway of every connected zone has the change, and at least one serves it
   1  nothing is written: the change is refused, or nobody answers
+  2  nothing is written: the context is a zone, and only the global can wait
   3  the change is stored, and not served everywhere: an Envoy rejects something, a listener is left out, a gateway or a
      zone is missing or does not answer, the time is over, or no gateway is there at all; who and why is printed";
 
@@ -42,14 +43,20 @@ pub(super) struct Before {
 }
 
 impl Before {
-    /// Asks for it. A control plane that does not tell is no reason not to write.
-    pub(super) async fn ask(client: &RestClient) -> Self {
+    /// Asks for it. A control plane that does not tell is no reason not to write; a zone is one, for it has no receipts.
+    pub(super) async fn ask(client: &RestClient) -> Result<Self, Failure> {
         let status: Option<Status> = client.status().await.ok();
         let status = status.unwrap_or_default();
-        Self {
+        if status.role == "zone" {
+            return Err(Failure::Usage(format!(
+                "--wait needs the global, and this is zone {}: nothing was written; leave --wait out, `torii status` shows what is served",
+                status.name
+            )));
+        }
+        Ok(Self {
             zones: status.zones,
             problems: status.problems,
-        }
+        })
     }
 
     /// Returns those of the present problems that were not there before.

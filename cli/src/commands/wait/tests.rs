@@ -355,3 +355,24 @@ async fn a_change_that_nobody_tells_of_is_stored_all_the_same() {
     let ended = waited.finish(Aim::Serve, false);
     assert_eq!(ended.unwrap_err().exit().code(), 3);
 }
+
+#[tokio::test]
+async fn a_zone_is_not_asked_to_write_what_it_cannot_wait_for() {
+    let status = Status {
+        role: "zone".to_owned(),
+        name: "east".to_owned(),
+        ..Status::default()
+    };
+    let status = serde_json::to_string(&status).unwrap();
+    let zone = Fake::http(&[StubReply::say(200, &status)]).await;
+    let client = RestClient::new(&ControlPlaneTarget {
+        addresses: vec![zone.url().parse().unwrap()],
+        ca: String::new(),
+        token: None,
+        warnings: Vec::new(),
+        origin: None,
+    });
+    let failure = Before::ask(&client.unwrap()).await.unwrap_err();
+    assert_eq!(failure.exit().code(), 2);
+    assert!(failure.to_string().contains("zone east"), "{failure}");
+}
