@@ -18,7 +18,7 @@ use crate::precondition::{Precondition, once};
 use crate::problem::{Parameter, Problem};
 use crate::read::stamped;
 use crate::write::{self, BatchRefusal, CommittedWrite, Foreseen, Marks};
-use crate::{decode, json, names, rights, show};
+use crate::{decode, json, names, probes, rights, show};
 
 const TITLE: &str = "Could not process the resources";
 
@@ -80,6 +80,7 @@ async fn applied(call: &Call) -> Result<Response, RequestRefused> {
 /// Does what a batch says, or only tells what that would be.
 pub(crate) async fn carry_out(call: &Call, mut batch: Sorted) -> Result<Response, Problem> {
     let dry = dry_run(call)?;
+    batch.warnings.extend(first_probes(call, &batch.intents));
     let documents = if dry || !batch.wrong.is_empty() {
         let foreseen = write::foresee(&call.api, &call.proof, &batch.intents).await;
         foreseen.map(|foreseen| foretold(call, &batch, foreseen))
@@ -113,6 +114,18 @@ pub(crate) async fn carry_out(call: &Call, mut batch: Sorted) -> Result<Response
         Err(BatchRefusal::Faults(faults)) => Err(batch.problem(faults)),
         Err(BatchRefusal::Whole(problem)) => Err(problem),
     }
+}
+
+/// Warnings for the Dataplanes that are about to get their first probe.
+fn first_probes(call: &Call, intents: &[Intent]) -> Vec<String> {
+    let view = call.api.store.view();
+    let warnings = intents.iter().filter_map(|intent| match &intent.what {
+        What::Put(one) => Some(format!("{}: {}", one.key, probes::first(&view, one)?)),
+        What::Delete(_) => None,
+    });
+    let mut warnings = warnings.collect();
+    shorten(&mut warnings, |more| format!("and {more} more"));
+    warnings
 }
 
 /// Whether nothing is to be written: `?dryRun=true`, or `All` as Kubernetes has it.

@@ -11,7 +11,7 @@ use crate::negotiate::{self, RequestRefused};
 use crate::precondition::{Precondition, etag, once};
 use crate::read::stamped;
 use crate::write::{self, CommittedWrite, Marks, WriteRequest};
-use crate::{decode, json, ownership, rights};
+use crate::{decode, json, ownership, probes, rights};
 
 /// Body of a write that was done: `{}`, or what the writer should know (control-plane-api §5.2).
 #[derive(Serialize)]
@@ -34,6 +34,7 @@ pub(crate) async fn put(
     let key = ResourceKey::new(kind.name, mesh, name);
     let document = decode::aside(&call.body, move |body| decode::body(&key, body)).await?;
     let mut warnings = decode::warnings(&document);
+    warnings.extend(probes::first(&call.api.store.view(), &document.resource));
     let key = document.resource.key.clone();
     let request = WriteRequest {
         resource: document.resource,

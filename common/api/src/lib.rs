@@ -36,6 +36,7 @@ mod page;
 mod past;
 mod plan;
 mod precondition;
+mod probes;
 mod problem;
 pub mod questions;
 mod read;

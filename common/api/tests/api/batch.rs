@@ -215,3 +215,31 @@ spec:
     assert_eq!(answer.status, 200, "{}", answer.text());
     assert!(rig.stored("MeshGateway", "default", "edge").is_some());
 }
+
+#[tokio::test]
+async fn the_first_probe_of_a_stored_dataplane_is_said_to_need_a_restart() {
+    let rig = Rig::zone().await;
+    rig.store(empty::<Mesh>("", "demo"), &[]).await;
+    let dataplane = |probe: bool| {
+        let mut inbound = json!({"port": 80, "servicePort": 81, "tags": {"kuma.io/service": "a"}});
+        if probe {
+            inbound["serviceProbe"] = json!({"tcp": {}});
+        }
+        let networking = json!({"address": "10.0.0.1", "inbound": [inbound]});
+        json!({"type": "Dataplane", "mesh": "demo", "name": "a", "networking": networking})
+            .to_string()
+    };
+    let warns = |answer: Answer| {
+        assert!(answer.status.is_success(), "{}", answer.text());
+        answer.text().contains("has to be restarted")
+    };
+    for (probe, warned) in [(true, false), (false, false), (true, true), (true, false)] {
+        assert_eq!(warns(apply(&rig, &dataplane(probe)).await), warned);
+    }
+    for probe in [false, true] {
+        let answer = rig
+            .put("/meshes/demo/dataplanes/a", &dataplane(probe))
+            .await;
+        assert_eq!(warns(answer), probe);
+    }
+}
