@@ -8,7 +8,17 @@ use crate::error::Failure;
 
 /// The kind of that name: `MeshGateway`, `meshgateways` or a short name.
 pub(super) fn find(name: &str) -> Result<&'static Descriptor, Failure> {
+    let unhyphenated = || {
+        let mut kinds = registry::KINDS.iter();
+        kinds.find(|kind| {
+            kind.descriptor
+                .plural
+                .replace('-', "")
+                .eq_ignore_ascii_case(name)
+        })
+    };
     registry::by_any_name(name)
+        .or_else(unhyphenated)
         .map(|kind| &kind.descriptor)
         .filter(|kind| kind.access != Access::Internal)
         .ok_or_else(|| {
@@ -60,6 +70,13 @@ mod tests {
     fn a_kind_is_found_by_type_path_and_in_any_case() {
         for name in ["MeshGateway", "meshgateway", "meshgateways", "MESHGATEWAYS"] {
             assert_eq!(find(name).unwrap().name, "MeshGateway");
+        }
+    }
+
+    #[test]
+    fn a_plural_needs_no_hyphen() {
+        for kind in ["TrafficPermission", "VirtualOutbound"] {
+            assert_eq!(find(&format!("{kind}s").to_lowercase()).unwrap().name, kind);
         }
     }
 
