@@ -188,3 +188,36 @@ async fn dead_backends_of_tcp_and_those_that_fail_their_checks_are_named_too() {
     }
     site.stop().await;
 }
+
+/// Envoy drops what a new cluster has counted before its first report, the connection that was taken too.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_backend_that_was_late_and_then_took_a_connection_is_not_dead() {
+    let Some(options) = with_envoy() else { return };
+    let site = Site::start(options.nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let address = site.layout().zone_address(0);
+    site.torii_in("east", &["apply", "-f", "-"], &behind(address))
+        .await
+        .unwrap();
+    site.apply_and_wait(&bytes()).await.unwrap();
+    let [(_, front, back), _] = BYTES;
+    for _ in 0..3 {
+        let mut visit = TcpStream::connect((address, front)).await.unwrap();
+        let _ = visit.read(&mut [0; 16]).await;
+    }
+    let server = TcpListener::bind((address, back)).await.unwrap();
+    let _visit = TcpStream::connect((address, front)).await.unwrap();
+    let taken = tokio::time::timeout(DEADLINE, server.accept()).await;
+    let _taken = taken.unwrap().unwrap();
+    // Nobody comes any more. That the other service is named shows that a report has passed.
+    wait_until("a report", DEADLINE, || async {
+        let said = site.torii(&["status"], "").await;
+        let said = said.map_err(|error| error.to_string())?;
+        let fits = said.contains("fails its health checks") && !said.contains("no connections");
+        if fits { Ok(()) } else { Err(said) }
+    })
+    .await
+    .unwrap();
+    site.stop().await;
+}
