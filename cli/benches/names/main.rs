@@ -3,8 +3,8 @@
 //!
 //! `cargo bench -p torii-cli --bench names`, or `make bench-names`. Two parts, of which `TORII_BENCH_ONLY` runs one:
 //!
-//! - `way`: a new service of one zone is asked for by name in the other, beside plain changes of a route; then requests between
-//!   zones, beside the same without any control plane. An application's connections are led to its proxy by the kernel, so this
+//! - `way`: a new service of one zone is asked for by name in the other, beside plain changes of a route: the whole way, and its
+//!   end alone. Then requests between zones, beside the same without any control plane. An application's connections are led to its proxy by the kernel, so this
 //!   part has a network of its own, which takes root. `TORII_BENCH_CHANGES` (100), `TORII_BENCH_REQUESTS` (4,000 a round).
 //! - `scale`: many names and proxies in one zone. `TORII_BENCH_NAMES` (10,000), `TORII_BENCH_PROXIES` (1,000).
 

@@ -59,3 +59,21 @@ fn bind(address: SocketAddr) -> io::Result<()> {
     socket.set_reuseaddr(true)?;
     socket.bind(address)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_port_is_waited_for_until_its_predecessor_has_ended() {
+        let predecessor = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = predecessor.local_addr().unwrap();
+        let mut waiting = std::pin::pin!(wait_for_own_port(address, Some(Duration::MAX)));
+        tokio::select! {
+            biased;
+            early = &mut waiting => panic!("it does not wait: {early:?}"),
+            () = std::future::ready(()) => drop(predecessor),
+        }
+        waiting.await.unwrap();
+    }
+}

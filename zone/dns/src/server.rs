@@ -146,22 +146,8 @@ async fn datagrams(socket: Arc<UdpSocket>, answering: Arc<Answering>) {
                     break;
                 }
             };
-            let packet = &buffer[..length];
-            match answering.decide(packet, AskedOver::Udp) {
-                Decision::Answer(answer) => answers.push(from, answer),
-                Decision::Ignore => {}
-                Decision::Forward => match answering.upstream.place() {
-                    None => answers.push(from, failure(packet)),
-                    Some(place) => {
-                        let (packet, socket, answering) =
-                            (packet.to_vec(), socket.clone(), answering.clone());
-                        asking.spawn(async move {
-                            let answer = answering.pass_on(&packet, AskedOver::Udp, &place).await;
-                            // Who does not wait for it any more misses nothing.
-                            let _ = socket.send_to(&answer, from).await;
-                        });
-                    }
-                },
+            if let Some(answer) = take(&buffer[..length], from, &socket, &answering, &mut asking) {
+                answers.push(from, answer);
             }
             if read == AnswerBatch::MOST {
                 break;
@@ -170,6 +156,31 @@ async fn datagrams(socket: Arc<UdpSocket>, answering: Arc<Answering>) {
         }
         answers.send(&socket).await;
     }
+}
+
+/// Returns the answer to a datagram where there is one at once. A question for others gets a task in `asking`, which answers.
+fn take(
+    packet: &[u8],
+    from: SocketAddr,
+    socket: &Arc<UdpSocket>,
+    answering: &Arc<Answering>,
+    asking: &mut JoinSet<()>,
+) -> Option<Vec<u8>> {
+    match answering.decide(packet, AskedOver::Udp) {
+        Decision::Answer(answer) => return Some(answer),
+        Decision::Ignore => return None,
+        Decision::Forward => {}
+    }
+    let Some(place) = answering.upstream.place() else {
+        return Some(failure(packet));
+    };
+    let (packet, socket, answering) = (packet.to_vec(), socket.clone(), answering.clone());
+    asking.spawn(async move {
+        let answer = answering.pass_on(&packet, AskedOver::Udp, &place).await;
+        // Who does not wait for it any more misses nothing.
+        let _ = socket.send_to(&answer, from).await;
+    });
+    None
 }
 
 async fn connections(listener: TcpListener, answering: Arc<Answering>) {

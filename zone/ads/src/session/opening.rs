@@ -1,7 +1,7 @@
 //! Listeners that take nobody's place: what lets them open sooner, and what waits until they have.
 //!
 //! Such a listener opens when it has its routes. The names that applications ask for lead to listeners, so the table of names goes
-//! after those: an application that gets an address is not refused there.
+//! after those: an application that gets an address is not refused there, unless a cluster takes longer than a hold to get warm.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -192,14 +192,6 @@ async fn the_zone_does_not_hear_of_an_ingress_or_egress_that_cannot_listen() {
     prepare("ZoneEgress", "127.0.0.1", &["--replace"])
         .await
         .unwrap();
-    // A predecessor ends.
-    let ends = async {
-        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-        drop(other);
-    };
-    tokio::join!(prepare("ZoneEgress", "127.0.0.1", &[]), ends)
-        .0
-        .unwrap();
 }
 
 fn with(mut run: Run, more: &[&str]) -> Run {
