@@ -14,7 +14,7 @@ const GROWTH: f64 = 3.0;
 /// Growth of the time that is allowed when the input is four times as long: a reader that goes over all of it for each part
 /// takes 16 times as long.
 const SLOWER: u32 = 10;
-/// Times of which the shortest counts.
+/// Times that are taken of each input.
 const TRIES: usize = 5;
 
 /// A name, and how an input of about this length is made: one that costs more than it is long where a reader is careless.
@@ -62,8 +62,11 @@ impl Bounds {
                 before = Some(info.bytes_total);
             }
             if self.time {
-                let [short, _, long] = inputs.each_ref().map(|input| time(|| read(input)));
-                if long > short * SLOWER + Duration::from_micros(50) {
+                let [short, _, long] = inputs.each_ref().map(|input| times(|| read(input)));
+                // A time may be too short as well as too long: one of them alone must not make a reader look slow.
+                if let Some((&short, &long)) = short.get(short.len() / 2).zip(long.first())
+                    && long > short * SLOWER + Duration::from_micros(50)
+                {
                     wrong.push(format!(
                         "{shape}: {short:?}, and {long:?} for four times as much"
                     ));
@@ -96,14 +99,17 @@ impl Bounds {
     }
 }
 
-/// Processor time, whatever else the machine does.
-fn time(read: impl Fn() -> usize) -> Duration {
+/// Processor times, whatever else the machine does; the shortest first. A try for which the account has not moved tells nothing.
+fn times(read: impl Fn() -> usize) -> Vec<Duration> {
     let one = || {
         let before = used();
         std::hint::black_box(read());
         used().saturating_sub(before)
     };
-    (0..TRIES).map(|_| one()).min().unwrap_or_default()
+    let tries = (0..TRIES).map(|_| one());
+    let mut times: Vec<_> = tries.filter(|time| !time.is_zero()).collect();
+    times.sort_unstable();
+    times
 }
 
 /// Processor time of this thread, as Linux tells it; nothing elsewhere.
