@@ -2,22 +2,22 @@
 //! now and of what it remembers. It knows nothing of how the moment came about.
 
 pub mod committed;
-pub mod copies;
-pub mod digests;
-pub mod elections;
-pub mod leaders;
+pub mod election_safety;
+pub mod leader_completeness;
 pub mod log_matching;
+pub mod log_pointers;
 pub mod monotonic;
-pub mod order;
 pub mod quorum;
+pub mod stale_disk;
+pub mod state_machine_safety;
 
-use torii_store::simulated::{EntryMark, NodeProbe};
+use torii_store::sim::simulated::{EntrySummary, NodeProbe};
 
 /// State that one machine would still have after a power loss now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DurableState {
     /// The log.
-    pub entries: Vec<EntryMark>,
+    pub entries: Vec<EntrySummary>,
     /// Index up to which the log was purged: what lies before is in a snapshot.
     pub purged: Option<u64>,
     /// Index that the newest snapshot reaches. Only looked up when the log was purged beyond the snapshot that the node says it
@@ -39,7 +39,7 @@ pub struct NodeView {
     /// State of its Raft and its store, when it runs.
     pub probe: Option<NodeProbe>,
     /// Log of the node, when it runs.
-    pub entries: Vec<EntryMark>,
+    pub entries: Vec<EntrySummary>,
     /// State that its machine would keep.
     pub durable: DurableState,
 }
@@ -74,15 +74,15 @@ pub trait Invariant {
 /// All rules, with empty memories.
 pub fn all() -> Vec<Box<dyn Invariant>> {
     vec![
-        Box::<elections::ElectionSafety>::default(),
+        Box::<election_safety::ElectionSafety>::default(),
         Box::<log_matching::LogMatching>::default(),
         Box::<committed::CommittedLog>::default(),
         Box::<quorum::Quorum>::default(),
-        Box::<leaders::Leaders>::default(),
+        Box::<leader_completeness::LeaderCompleteness>::default(),
         Box::<monotonic::Monotonic>::default(),
-        Box::<copies::OldCopies>::default(),
-        Box::<order::RevisionOrder>::default(),
-        Box::<digests::Digests>::default(),
+        Box::<stale_disk::StaleDiskVotes>::default(),
+        Box::<log_pointers::LogPointerOrder>::default(),
+        Box::<state_machine_safety::StateMachineSafety>::default(),
     ]
 }
 

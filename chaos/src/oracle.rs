@@ -3,5 +3,5 @@
 
 pub mod feed;
 pub mod history;
-pub mod linear;
+pub mod linearizability;
 pub mod revisions;

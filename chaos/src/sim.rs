@@ -6,7 +6,7 @@
 pub mod cluster;
 pub mod nemesis;
 pub mod network;
-pub mod outage;
+pub mod partition;
 pub mod process;
 pub mod run;
 pub mod trace;

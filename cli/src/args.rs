@@ -1,14 +1,13 @@
 //! The command line as a whole.
 
-use std::env;
 use std::ffi::OsString;
 
-use clap::builder::Resettable;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use torii_client::context::without_empty_variables;
 
 use crate::commands::{
     apply, audit, completions, context, delete, demo, demo_app, describe, diff, dp, edit,
-    exec_bound, explain, generate, get, global, inspect, install, status, tokens, translate, undo,
+    exec_child, explain, generate, get, global, inspect, install, status, tokens, translate, undo,
     uninstall, version, zone,
 };
 
@@ -84,33 +83,53 @@ pub(crate) enum Command {
     Version(version::Version),
     Completions(completions::Completions),
     DemoApp(demo_app::DemoApp),
-    ExecBound(exec_bound::ExecBound),
+    #[command(alias = "exec-bound")]
+    ExecBound(exec_child::ExecChild),
 }
 
 impl Torii {
     /// Reads a command line, and the variables that stand for flags.
     pub(crate) fn read(line: Vec<OsString>) -> Result<Self, clap::Error> {
-        let mut command = without_empty_variables(Self::command());
+        let mut command = without_empty_variables(with_legacy_variables(Self::command()));
         let mut matches = command.try_get_matches_from_mut(line)?;
         let read = Self::from_arg_matches_mut(&mut matches);
         read.map_err(|error| error.format(&mut command))
     }
 }
 
-/// A command for which variables without a value are not there, as service managers and scripts leave them (`TORII_CONTEXT=`): no
-/// file, address or context has an empty name.
-pub(crate) fn without_empty_variables(command: clap::Command) -> clap::Command {
-    command
-        .mut_args(|argument| match has_empty_variable(&argument) {
-            true => argument.env(Resettable::Reset),
-            false => argument,
-        })
-        .mut_subcommands(without_empty_variables)
-}
+/// Environment variables that were renamed: the current name and the earlier one.
+const LEGACY_VARIABLES: [(&str, &str); 9] = [
+    (
+        "TORII_DP_DNS_AUTHORITATIVE_SUFFIX",
+        "TORII_DP_DNS_OWN_SUFFIX",
+    ),
+    ("TORII_DP_EXTRA_LISTEN_ADDRESS", "TORII_DP_ALSO_AT"),
+    ("TORII_DP_MIN_DRAIN_TIME", "TORII_DP_NOTICE_TIME"),
+    ("TORII_DP_RETRY_TIMEOUT", "TORII_DP_RETRY_TIME"),
+    ("TORII_DP_STOP_TIMEOUT", "TORII_DP_STOP_TIME"),
+    (
+        "TORII_ZONE_DEREGISTRATION_DELAY",
+        "TORII_ZONE_DEREGISTRATION_SECONDS",
+    ),
+    ("TORII_ZONE_SCOPED_ROUTES", "TORII_ZONE_HOST_TABLES"),
+    ("TORII_ZONE_VIP_CIDR", "TORII_ZONE_VIP_RANGE"),
+    ("TORII_ZONE_WARMING_TIMEOUT", "TORII_ZONE_WARMING_SECONDS"),
+];
 
-fn has_empty_variable(argument: &clap::Arg) -> bool {
-    let value = argument.get_env().and_then(env::var_os);
-    value.is_some_and(|value| value.is_empty())
+/// Makes a flag read its earlier environment variable if only that one is set.
+fn with_legacy_variables(command: clap::Command) -> clap::Command {
+    let is_set = |name| std::env::var_os(name).is_some();
+    command
+        .mut_args(|argument| {
+            let legacy = LEGACY_VARIABLES.into_iter().find(|&(current, legacy)| {
+                argument.get_env() == Some(current.as_ref()) && !is_set(current) && is_set(legacy)
+            });
+            match legacy {
+                Some((_, legacy)) => argument.env(legacy),
+                None => argument,
+            }
+        })
+        .mut_subcommands(with_legacy_variables)
 }
 
 #[cfg(test)]
@@ -118,7 +137,7 @@ mod tests {
     use clap::error::ErrorKind;
 
     use super::*;
-    use crate::line::arranged;
+    use crate::argv::arranged;
 
     fn parse(line: &str) -> Result<Torii, clap::Error> {
         Torii::read(arranged(line.split_whitespace().map(Into::into)))

@@ -4,13 +4,13 @@ use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use torii_redirect::RedirectError;
+use torii_transparent_proxy::RedirectError;
 
-use crate::client::ClientError;
-use crate::context::ContextError;
-use crate::dataplane::DataplaneError;
 use crate::offline::OfflineError;
-use crate::playground::SiteError;
+use torii_agent::DataplaneError;
+use torii_client::ClientError;
+use torii_client::context::ContextError;
+use torii_local::PlaygroundError;
 
 /// The exit codes of `torii`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ pub enum Failure {
     Redirect(#[from] RedirectError),
     /// `torii demo`.
     #[error(transparent)]
-    Site(#[from] SiteError),
+    Site(#[from] PlaygroundError),
     /// `torii translate`.
     #[error(transparent)]
     Offline(#[from] OfflineError),

@@ -4,11 +4,11 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 
+use crate::allocator;
 use crate::args::{Command, Torii};
+use crate::argv::arranged;
 use crate::error::{Exit, Failure};
-use crate::line::arranged;
 use crate::output::{Terminal, error};
-use crate::small;
 
 /// Runs the program: parses the arguments of the process, does what they say, prints errors.
 pub fn main() -> ExitCode {
@@ -42,7 +42,7 @@ fn run(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
     }
     if matches!(command, Command::Zone(_) | Command::Global(_)) {
         // Before anything takes much.
-        small::stay_small();
+        allocator::stay_small();
     }
     // An error means that it is installed already.
     let _ = rustls::crypto::ring::default_provider().install_default();

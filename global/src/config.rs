@@ -12,7 +12,7 @@ use serde::Deserialize;
 use torii_auth::tls::{TlsError, check_name};
 use torii_runtime::settings::{self, SettingsError};
 
-use crate::unauthenticated::{Unauthenticated, UnauthenticatedZoneError};
+use crate::zone_allowlist::{UnauthenticatedZoneError, ZoneAllowlist};
 
 /// Port of the diagnostics server.
 pub const DIAGNOSTICS_PORT: u16 = 5680;
@@ -130,7 +130,7 @@ pub struct GlobalConfig {
     /// Whether plain HTTP is served on loopback.
     pub http: bool,
     /// Zones admitted without a token.
-    pub unauthenticated_zones: Unauthenticated,
+    pub unauthenticated_zones: ZoneAllowlist,
 }
 
 /// Bounds of the window of past revisions; whatever is exceeded first. `None`: the store's own.
@@ -217,7 +217,7 @@ impl GlobalFlags {
                 .unwrap_or(DIAGNOSTICS_PORT),
             diagnostics_address: self.diagnostics_address.or(file.diagnostics_address),
             http: self.http || file.http,
-            unauthenticated_zones: Unauthenticated::parse(&settings::list(
+            unauthenticated_zones: ZoneAllowlist::parse(&settings::list(
                 self.kds_unauthenticated_zone,
                 file.kds_unauthenticated_zone,
             ))?,

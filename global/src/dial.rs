@@ -12,8 +12,8 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Error};
 
-use torii_auth::tls::{Shown, TlsError, Trusted, client_config_showing};
-use torii_store::{Member, PeerTransport, failpoint, tuned};
+use torii_auth::tls::{ReloadableCert, ReloadableTrustStore, TlsError, client_config_showing};
+use torii_store::{Member, PeerTransport, sim::failpoint, tuned};
 
 /// The way to other nodes. Cheap to clone.
 #[derive(Clone)]
@@ -24,7 +24,10 @@ impl Dialer {
     ///
     /// # Errors
     /// When there is no TLS.
-    pub(crate) fn new(trusted: &Trusted, shown: &Shown) -> Result<Self, TlsError> {
+    pub(crate) fn new(
+        trusted: &ReloadableTrustStore,
+        shown: &ReloadableCert,
+    ) -> Result<Self, TlsError> {
         let tls = client_config_showing(trusted.clone(), shown.clone())?;
         Ok(Self(Arc::new(tls)))
     }

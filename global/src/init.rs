@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use torii_auth::authority;
 use torii_auth::keys::{KeyError, SigningKey};
-use torii_auth::tls::{Ca, CertificateRequest, Issued, TlsError};
+use torii_auth::local_ca;
+use torii_auth::tls::{Ca, CertificateRequest, IssuedCertificate, TlsError};
 use torii_auth::token::{IssueError, TEN_YEARS, UserClaims, issue};
 use torii_store::StoreKeys;
 
-use crate::folder::{
-    ClusterFile, ClusterMember, FolderError, KeyPem, NodeFolder, Seed, write_file,
+use crate::node_dir::{
+    BootstrapSecrets, ClusterFile, ClusterMember, KeyPem, NodeDir, NodeDirError, write_file,
 };
 
 /// Validity of a node's certificate. The node renews it long before its end ([`crate::members`]).
@@ -27,7 +27,7 @@ pub(crate) const FIRST: u64 = 1;
 
 /// Access for an operator; the caller makes a CLI context of it.
 #[derive(Clone)]
-pub struct GlobalOperator {
+pub struct GlobalAdminCredentials {
     /// Address of every node.
     pub addresses: Vec<IpAddr>,
     /// PEM of the CA certificate.
@@ -36,7 +36,7 @@ pub struct GlobalOperator {
     pub token: String,
 }
 
-impl std::fmt::Debug for GlobalOperator {
+impl std::fmt::Debug for GlobalAdminCredentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("GlobalOperator")
             .field("addresses", &self.addresses)
@@ -63,10 +63,10 @@ pub enum InitError {
     Exists(PathBuf),
     /// Files.
     #[error(transparent)]
-    Folder(#[from] FolderError),
+    Folder(#[from] NodeDirError),
     /// CA files.
     #[error(transparent)]
-    Authority(#[from] authority::AuthorityError),
+    Authority(#[from] local_ca::LocalCaError),
     /// Certificates.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -88,7 +88,7 @@ pub fn init(
     out: &Path,
     members: &[ClusterMember],
     now: Timestamp,
-) -> Result<GlobalOperator, InitError> {
+) -> Result<GlobalAdminCredentials, InitError> {
     distinct(members)?;
     if let Some(taken) = members
         .iter()
@@ -97,7 +97,7 @@ pub fn init(
     {
         return Err(InitError::Exists(taken));
     }
-    let ca = authority::load_or_create(&out.join("ca"), CA_NAME, now)?;
+    let ca = local_ca::load_or_create(&out.join("ca"), CA_NAME, now)?;
     let cluster_id = uuid::Uuid::new_v4().to_string();
     let seed = seed(&ca, now)?;
     let keys = StoreKeys::generate();
@@ -113,7 +113,7 @@ pub fn init(
         folder.write(&out.join(&member.name))?;
     }
     write_file(
-        &out.join(authority::CA_CERTIFICATE),
+        &out.join(local_ca::CA_CERTIFICATE),
         ca.certificate_pem().as_bytes(),
         false,
     )?;
@@ -134,8 +134,8 @@ pub fn single(
     more: &[String],
     now: Timestamp,
     begun: bool,
-) -> Result<(NodeFolder, Option<GlobalOperator>), InitError> {
-    let ca = authority::load_or_create(path, CA_NAME, now)?;
+) -> Result<(NodeDir, Option<GlobalAdminCredentials>), InitError> {
+    let ca = local_ca::load_or_create(path, CA_NAME, now)?;
     let member = ClusterMember {
         name: "global-1".to_owned(),
         address,
@@ -143,8 +143,8 @@ pub fn single(
     let mut names = certified_names(&member.name, address);
     names.push("localhost".to_owned());
     names.extend(more.iter().cloned());
-    if NodeFolder::exists(path) {
-        let mut known = NodeFolder::read(path)?;
+    if NodeDir::exists(path) {
+        let mut known = NodeDir::read(path)?;
         let request = CertificateRequest::for_key(&known.key_pem.0)?.request_pem;
         let names = names.iter().map(String::as_str);
         known.certificate_pem =
@@ -171,10 +171,7 @@ pub fn single(
     };
     folder(&ca, cluster, &seed, &StoreKeys::generate(), &names, now)?.write(path)?;
     // As it is on the disk: keys that were read from a file are kept there when they change.
-    Ok((
-        NodeFolder::read(path)?,
-        Some(operator(&ca, &members, &seed)),
-    ))
+    Ok((NodeDir::read(path)?, Some(operator(&ca, &members, &seed))))
 }
 
 fn distinct(members: &[ClusterMember]) -> Result<(), InitError> {
@@ -201,16 +198,21 @@ pub(crate) fn certified_names(name: &str, address: IpAddr) -> Vec<String> {
     vec![name.to_owned(), address.to_string()]
 }
 
-fn seed(ca: &Ca, now: Timestamp) -> Result<Seed, InitError> {
+fn seed(ca: &Ca, now: Timestamp) -> Result<BootstrapSecrets, InitError> {
     let key = SigningKey::generate()?;
-    Ok(Seed {
+    Ok(BootstrapSecrets {
         admin_token: issue(&UserClaims::admin(), &key, FIRST, now, TEN_YEARS)?,
         user_signing_key: key.to_pem()?,
         ca_key: ca.key_pem(),
     })
 }
 
-fn certificate(ca: &Ca, name: &str, names: &[String], now: Timestamp) -> Result<Issued, TlsError> {
+fn certificate(
+    ca: &Ca,
+    name: &str,
+    names: &[String],
+    now: Timestamp,
+) -> Result<IssuedCertificate, TlsError> {
     ca.issue(
         name,
         names.iter().map(String::as_str),
@@ -222,13 +224,13 @@ fn certificate(ca: &Ca, name: &str, names: &[String], now: Timestamp) -> Result<
 fn folder(
     ca: &Ca,
     cluster: ClusterFile,
-    seed: &Seed,
+    seed: &BootstrapSecrets,
     keys: &StoreKeys,
     names: &[String],
     now: Timestamp,
-) -> Result<NodeFolder, InitError> {
+) -> Result<NodeDir, InitError> {
     let issued = certificate(ca, &cluster.name, names, now)?;
-    Ok(NodeFolder {
+    Ok(NodeDir {
         cluster,
         seed: Some(seed.clone()),
         ca_pem: ca.certificate_pem().to_owned(),
@@ -238,8 +240,8 @@ fn folder(
     })
 }
 
-fn operator(ca: &Ca, members: &[ClusterMember], seed: &Seed) -> GlobalOperator {
-    GlobalOperator {
+fn operator(ca: &Ca, members: &[ClusterMember], seed: &BootstrapSecrets) -> GlobalAdminCredentials {
+    GlobalAdminCredentials {
         addresses: members.iter().map(|member| member.address).collect(),
         ca_pem: ca.certificate_pem().to_owned(),
         token: seed.admin_token.clone(),
@@ -270,7 +272,7 @@ mod tests {
         let operator = init(out.path(), &members, now()).unwrap();
         let folders: Vec<_> = members
             .iter()
-            .map(|member| NodeFolder::read(&out.path().join(&member.name)).unwrap())
+            .map(|member| NodeDir::read(&out.path().join(&member.name)).unwrap())
             .collect();
         assert!(
             folders
@@ -312,7 +314,7 @@ mod tests {
         let store = Store::open(config, None).await.unwrap();
         let key = store.rotate_keys().await.unwrap();
         store.shutdown().await;
-        let kept = NodeFolder::read(&path).unwrap().store_keys;
+        let kept = NodeDir::read(&path).unwrap().store_keys;
         assert_eq!(kept.numbers().first(), Some(&key));
     }
 
@@ -321,13 +323,14 @@ mod tests {
         let data = tempfile::tempdir().unwrap();
         let address = IpAddr::from([127, 0, 0, 1]);
         let start = |begun| single(data.path(), address, &[], now(), begun).unwrap();
-        let token = |operator: Option<GlobalOperator>| operator.map(|operator| operator.token);
+        let token =
+            |operator: Option<GlobalAdminCredentials>| operator.map(|operator| operator.token);
         let (first, operator) = start(false);
         let given = token(operator);
         assert!(given.is_some());
         assert_eq!(token(start(true).1), given, "it is not done yet");
 
-        Seed::delete(data.path()).unwrap();
+        BootstrapSecrets::delete(data.path()).unwrap();
         let (later, operator) = start(true);
         assert!(operator.is_none());
         assert_eq!((first.cluster, first.ca_pem), (later.cluster, later.ca_pem));

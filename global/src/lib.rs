@@ -3,33 +3,30 @@
 //!
 //! Renders nothing and knows nothing of the zone crates: what passes between them is in `torii-proto` and `torii-sync`.
 
-pub mod authorities;
+mod admission;
+mod bootstrap;
+pub mod ca_rotation;
+mod ca_state;
 mod cluster;
-mod companions;
 pub mod config;
-#[cfg(test)]
-#[path = "../../common/resource/tests/cost/mod.rs"]
-mod cost;
 mod dial;
-mod first;
-pub mod folder;
 pub mod init;
-mod keepers;
 pub mod members;
 mod metrics;
+pub mod node_dir;
 mod peers;
 mod ports;
-mod questions;
+mod reconcilers;
 pub mod restore;
 mod routes;
 mod start;
 mod status;
 mod store;
-mod succession;
-pub mod unauthenticated;
+pub mod zone_allowlist;
+mod zone_query;
 mod zones;
 
-pub use init::{GlobalOperator, InitError, init};
+pub use init::{GlobalAdminCredentials, InitError, init};
 pub use metrics::describe as describe_metrics;
 pub use routes::rest_routes;
 pub use start::{GlobalStartError, run};

@@ -3,17 +3,17 @@
 //! `plan` decides; the leader does it (`lead`); any node takes the operator's word (`routes`) and passes it on
 //! (`peer`). A node sees to its own place (`belong`).
 
-mod belong;
+pub mod api_types;
 mod certificate;
 pub(crate) mod credentials;
-pub mod document;
-pub(crate) mod gate;
-mod invite;
 pub mod join;
-mod lead;
-mod peer;
+mod join_token;
+mod leader;
+pub(crate) mod peer_authz;
 mod plan;
 mod routes;
+mod rpc;
+mod self_register;
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
@@ -22,19 +22,19 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 
 use torii_api::TokenKeys;
-use torii_auth::tls::{CertificateInfo, Shown, TlsError, certificates_from_pem};
+use torii_auth::tls::{CertificateInfo, ReloadableCert, TlsError, certificates_from_pem};
 use torii_proto::torii::members::v1::member_peer_server::MemberPeerServer;
 use torii_store::{Member, Membership, Node, Store};
 
+use crate::ca_state::{self, CurrentTrust};
 use crate::dial::Dialer;
-use crate::folder::NodeFolder;
-use crate::succession::{self, Present};
+use crate::node_dir::NodeDir;
 
-use self::gate::{Gate, PeerCaller};
+use self::peer_authz::{PeerAuthorizer, PeerCaller};
 
-pub(crate) use self::belong::belong;
 pub(crate) use self::certificate::keep as keep_certificate;
 pub(crate) use self::routes::routes;
+pub(crate) use self::self_register::belong;
 
 /// Means to speak with the other nodes about members. Cheap to clone.
 #[derive(Clone)]
@@ -42,11 +42,11 @@ pub(crate) struct Members {
     store: Store,
     dialer: Dialer,
     keys: TokenKeys,
-    folder: Arc<NodeFolder>,
+    folder: Arc<NodeDir>,
     /// Certificate and key by which this node proves itself.
-    shown: Shown,
-    present: Present,
-    gate: Gate,
+    shown: ReloadableCert,
+    present: CurrentTrust,
+    gate: PeerAuthorizer,
     /// Held from a look at the membership until what follows from it is done: of two changes at a time, the later would undo the
     /// earlier.
     changing: Arc<Mutex<()>>,
@@ -59,13 +59,13 @@ impl Members {
     pub(crate) fn new(
         store: Store,
         keys: TokenKeys,
-        folder: &NodeFolder,
+        folder: &NodeDir,
         dialer: Dialer,
-        shown: Shown,
-        present: Present,
+        shown: ReloadableCert,
+        present: CurrentTrust,
     ) -> Self {
         Self {
-            gate: Gate::new(store.clone(), folder),
+            gate: PeerAuthorizer::new(store.clone(), folder),
             changing: Arc::default(),
             store,
             dialer,
@@ -89,7 +89,7 @@ impl Members {
     }
 
     /// Authorities that this node trusts.
-    pub(crate) fn present(&self) -> &Present {
+    pub(crate) fn present(&self) -> &CurrentTrust {
         &self.present
     }
 
@@ -111,7 +111,7 @@ impl Members {
 
     /// PEM of all authorities that are to be trusted as this cluster.
     pub(crate) fn certificates(&self) -> String {
-        let succession = succession::of(&self.store.view());
+        let succession = ca_state::of(&self.store.view());
         succession.map_or_else(
             || self.folder.ca_pem.clone(),
             |succession| succession.authorities.bundle(),
@@ -119,7 +119,7 @@ impl Members {
     }
 
     /// Gate of this node's peer port, which knows who may call.
-    pub(crate) fn gate(&self) -> &Gate {
+    pub(crate) fn gate(&self) -> &PeerAuthorizer {
         &self.gate
     }
 
@@ -129,8 +129,8 @@ impl Members {
         this.map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |this| this.address)
     }
 
-    fn reached(&self) -> certificate::Reached<'_> {
-        certificate::Reached {
+    fn reached(&self) -> certificate::NodeSans<'_> {
+        certificate::NodeSans {
             address: self.address(),
             more: &self.more,
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use torii_api::ends;
+use torii_api::admin::expiry;
 use torii_auth::tls::CertificateInfo;
 use torii_telemetry::metrics::{Description, Type};
 
@@ -12,7 +12,7 @@ const UNAUTHENTICATED_ZONES: &str = "torii_global_unauthenticated_zones";
 
 /// Every metric of this crate.
 const DESCRIPTIONS: &[Description] = &[
-    Description::new(ends::METRIC, Type::Gauge, ends::METRIC_HELP),
+    Description::new(expiry::METRIC, Type::Gauge, expiry::METRIC_HELP),
     Description::new(
         ZONE_STORED,
         Type::Histogram,
@@ -34,7 +34,7 @@ const DESCRIPTIONS: &[Description] = &[
 pub fn describe() {
     torii_telemetry::metrics::describe(DESCRIPTIONS);
     torii_store::metrics::describe();
-    torii_keep::metrics::describe();
+    torii_reconcile::metrics::describe();
 }
 
 /// A zone has stored a revision.
@@ -54,7 +54,7 @@ pub(crate) fn unauthenticated_zones(count: usize) {
 
 /// The node shows this certificate.
 pub(crate) fn certificate_ends(certificate: &CertificateInfo) {
-    metrics::gauge!(ends::METRIC, "what" => "node certificate").set(certificate.not_after as f64);
+    metrics::gauge!(expiry::METRIC, "what" => "node certificate").set(certificate.not_after as f64);
 }
 
 #[cfg(test)]

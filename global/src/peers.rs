@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use rustls::ServerConfig;
 
-use torii_auth::tls::{self, ClientAuth, Shown, TlsError, Trusted};
+use torii_auth::tls::{self, ClientAuth, ReloadableCert, ReloadableTrustStore, TlsError};
 use torii_store::{Member, Membership, node_id};
 
 use crate::config::PEER_PORT;
-use crate::folder::{self, NodeFolder};
+use crate::node_dir::{self, NodeDir};
 
 /// The store's view of the members: peer addresses are the node's address with the peer port.
-pub(crate) fn members(folder: &NodeFolder) -> Vec<Member> {
+pub(crate) fn members(folder: &NodeDir) -> Vec<Member> {
     let members = folder.cluster.members.iter();
     members
         .map(|member| Member::new(&member.name, &peer_address(member.address)))
@@ -26,13 +26,13 @@ pub(crate) fn peer_address(address: IpAddr) -> String {
 }
 
 /// The number that a node has in the log until it loses its data.
-pub(crate) fn number(folder: &NodeFolder) -> u64 {
+pub(crate) fn number(folder: &NodeDir) -> u64 {
     let cluster = &folder.cluster;
     cluster.number.unwrap_or_else(|| node_id(&cluster.name))
 }
 
 /// The members as folders list them, by name.
-pub(crate) fn listed(now: &Membership) -> Vec<folder::ClusterMember> {
+pub(crate) fn listed(now: &Membership) -> Vec<node_dir::ClusterMember> {
     let mut members = BTreeMap::new();
     // For a moment a name can have two numbers: who votes counts.
     let (voters, learners): (Vec<_>, Vec<_>) = now.nodes.iter().partition(|node| node.voter);
@@ -43,17 +43,20 @@ pub(crate) fn listed(now: &Membership) -> Vec<folder::ClusterMember> {
     }
     let members = members.into_iter();
     members
-        .map(|(name, address)| folder::ClusterMember { name, address })
+        .map(|(name, address)| node_dir::ClusterMember { name, address })
         .collect()
 }
 
 /// TLS of the peer port: a certificate of a CA of the cluster is required. Whose it is, is the affair of the members' gate.
-pub(crate) fn server_tls(trusted: &Trusted, shown: &Shown) -> Result<Arc<ServerConfig>, TlsError> {
+pub(crate) fn server_tls(
+    trusted: &ReloadableTrustStore,
+    shown: &ReloadableCert,
+) -> Result<Arc<ServerConfig>, TlsError> {
     tls::server_config_showing(shown.clone(), ClientAuth::Present(trusted))
 }
 
 /// TLS of the ports that users and zones call.
-pub(crate) fn public_tls(shown: &Shown) -> Result<Arc<ServerConfig>, TlsError> {
+pub(crate) fn public_tls(shown: &ReloadableCert) -> Result<Arc<ServerConfig>, TlsError> {
     tls::server_config_showing(shown.clone(), ClientAuth::None)
 }
 

@@ -10,17 +10,17 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
-use torii_auth::tls::{Shown, TlsError, Trusted};
+use torii_auth::tls::{ReloadableCert, ReloadableTrustStore, TlsError};
 use torii_proto::torii::status::v1::status_peer_server::StatusPeerServer;
 use torii_runtime::{
-    BindError, PlainPorts, ServeOptions, TaskRule, Tasks, bind, serve_tls, settings,
+    BindError, PlaintextListeners, ServeOptions, TaskRule, Tasks, bind, serve_tls, settings,
 };
 use torii_store::Store;
 
 use crate::config::{GlobalConfig, HTTP_PORT, PEER_PORT};
-use crate::members::{Members, gate};
+use crate::members::{Members, peer_authz};
 use crate::peers;
-use crate::questions::ZoneDesk;
+use crate::zone_query::ZoneQueryRouter;
 
 /// Listeners of a node.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub(crate) struct GlobalPorts {
     peers: Option<TcpListener>,
     kds: TcpListener,
     api: TcpListener,
-    plain: PlainPorts,
+    plain: PlaintextListeners,
 }
 
 /// Routes that each port serves.
@@ -57,14 +57,17 @@ impl PeerPort {
 }
 
 /// Builds the router of the port for peers, for those that the gate lets through.
-pub(crate) fn for_peers(store: &Store, members: &Members, desk: &ZoneDesk) -> Router {
+pub(crate) fn for_peers(store: &Store, members: &Members, desk: &ZoneQueryRouter) -> Router {
     let services = Routes::new(store.peer_service())
         .add_service(members.service())
         .add_service(StatusPeerServer::new(desk.shared.clone()))
         .add_service(desk.service())
         .prepare()
         .into_axum_router();
-    services.layer(from_fn_with_state(members.gate().clone(), gate::guard))
+    services.layer(from_fn_with_state(
+        members.gate().clone(),
+        peer_authz::guard,
+    ))
 }
 
 impl GlobalPorts {
@@ -91,7 +94,7 @@ impl GlobalPorts {
             peers,
             kds: bind(at(config.kds_port), "KDS", "--kds-port").await?,
             api: bind(at(config.api_port), "the REST API", "--api-port").await?,
-            plain: PlainPorts::bind(config.diagnostics(address), http).await?,
+            plain: PlaintextListeners::bind(config.diagnostics(address), http).await?,
         })
     }
 
@@ -102,8 +105,8 @@ impl GlobalPorts {
     pub(crate) fn serve(
         self,
         tasks: &Tasks,
-        trusted: &Trusted,
-        shown: &Shown,
+        trusted: &ReloadableTrustStore,
+        shown: &ReloadableCert,
         routers: GlobalRouters,
     ) -> Result<PeerPort, TlsError> {
         let port = PeerPort {

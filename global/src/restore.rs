@@ -8,50 +8,27 @@ use axum::extract::Path;
 use axum::http::Method;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{post, put};
-use serde::{Deserialize, Serialize};
 
 use bytes::Bytes;
 use jiff::Timestamp;
 use prost::Message as _;
-use torii_api::change::copy;
-use torii_api::issued::{self, Token};
-use torii_api::{Call, Problem, Routes};
-use torii_auth::keys::Role;
-use torii_auth::rights::Action;
+use torii_api::resources::system_change::copy;
+use torii_api::tokens::token_records::{self, TokenRecord};
+use torii_api::{AuthenticatedRequest, Problem, Routes};
+pub use torii_api_types::maintenance::{RestoreCommitRequest, RestoreResponse};
+use torii_auth::keys::KeySecretRole;
+use torii_auth::rbac::Action;
 use torii_auth::token::{IssueError, TEN_YEARS, UserClaims, verify_user};
-use torii_auth::{Family, KeyRing};
+use torii_auth::{KeyRing, TokenFamily};
 use torii_proto::kuma::system::v1alpha1 as proto;
 use torii_resource::kinds::{GlobalSecret, Secret, Zone};
-use torii_resource::{Kind as _, Resource, ResourceKey, Revision};
+use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_runtime::Backoff;
 use torii_store::backup::Backup;
 use torii_store::{Committed, Error as StoreError, Proposal, Restore, Store, View};
 
-use crate::keepers::names;
-use crate::{authorities, zones};
-
-/// Word of the operator's program that all parts are there.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Installation {
-    /// Number of parts.
-    pub parts: u32,
-    /// Revision of the backup.
-    pub revision: Revision,
-    /// Epoch of the backup.
-    pub epoch: u64,
-    /// The token that the program has made for the time after ([`next_token`]): it can be revoked by its owner's name too.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub token: Option<Token>,
-}
-
-/// State that is in effect then.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Installed {
-    /// The new revision.
-    pub revision: Revision,
-    /// The new epoch.
-    pub epoch: u64,
-}
+use crate::reconcilers::vips;
+use crate::{ca_rotation, zones};
 
 /// The user token for the time after a restore: `None` when the present one stays good, else a new one of the admin. It
 /// is signed with the backup's own key, which whoever has the backup has, so nothing is given away.
@@ -89,12 +66,15 @@ pub(crate) fn routes() -> Routes {
 /// zones are known as Torii's, which meshes are at home in them, whose each virtual address is, and which tokens were made.
 pub(crate) fn ours(view: &View) -> Vec<ResourceKey> {
     let zones = zones::remembered(view).chain(zones::at_home(view));
-    let own = authorities::own_keys().into_iter();
-    let own = own.chain(zones).chain(names::remembered(view));
-    own.chain(issued::records(view)).collect()
+    let own = ca_rotation::own_keys().into_iter();
+    let own = own.chain(zones).chain(vips::remembered(view));
+    own.chain(token_records::records(view)).collect()
 }
 
-async fn stage(Path((number, part)): Path<(u64, u32)>, call: Call) -> Result<Response, Problem> {
+async fn stage(
+    Path((number, part)): Path<(u64, u32)>,
+    call: AuthenticatedRequest,
+) -> Result<Response, Problem> {
     call.require(Action::ManageStore)?;
     let backup = Backup::read(&*call.body, None)
         .map_err(|error| Problem::bad_request(format!("part {part}: {error}")))?;
@@ -131,8 +111,8 @@ fn revocations(view: &View) -> impl Iterator<Item = &Arc<Resource>> {
         [GlobalSecret::DESCRIPTOR.name, Secret::DESCRIPTOR.name].map(|kind| view.list(kind));
     let secrets = secrets.into_iter().flatten();
     secrets.filter(|secret| {
-        let role = Family::of_resource(&secret.key);
-        matches!(role, Some((_, Role::Revocations)))
+        let role = TokenFamily::of_resource(&secret.key);
+        matches!(role, Some((_, KeySecretRole::Revocations)))
     })
 }
 
@@ -160,7 +140,7 @@ const ATTEMPTS: usize = 8;
 async fn replace(
     store: &Store,
     restore: Restore,
-    token: Option<Token>,
+    token: Option<TokenRecord>,
 ) -> Result<Committed, StoreError> {
     let replacing = tokio::spawn(replace_and_add(store.clone(), restore, token));
     let replaced = replacing.await;
@@ -170,7 +150,7 @@ async fn replace(
 async fn replace_and_add(
     store: Store,
     restore: Restore,
-    token: Option<Token>,
+    token: Option<TokenRecord>,
 ) -> Result<Committed, StoreError> {
     let before = store.linearizable().await?;
     let keep = ours(&before);
@@ -200,7 +180,7 @@ async fn replace_and_add(
 async fn add(
     store: &Store,
     before: &View,
-    token: Option<&Token>,
+    token: Option<&TokenRecord>,
     by: &str,
 ) -> Result<Option<Committed>, StoreError> {
     let now = store.linearizable().await?;
@@ -214,7 +194,7 @@ async fn add(
         list.spec = joined(&list, known);
         copy(list, stored)
     });
-    let record = token.map(Token::recorded);
+    let record = token.map(token_records::recorded);
     let record = record.filter(|record| now.get(&record.key).is_none());
     let changes: Vec<_> = changes.chain(record).collect();
     if changes.is_empty() {
@@ -228,9 +208,9 @@ async fn add(
     store.propose(proposal).await.map(Some)
 }
 
-async fn install(Path(number): Path<u64>, call: Call) -> Result<Response, Problem> {
+async fn install(Path(number): Path<u64>, call: AuthenticatedRequest) -> Result<Response, Problem> {
     call.require(Action::ManageStore)?;
-    let Installation {
+    let RestoreCommitRequest {
         parts,
         revision,
         epoch,
@@ -246,22 +226,24 @@ async fn install(Path(number): Path<u64>, call: Call) -> Result<Response, Proble
         keep: Vec::new(),
         by: call.identity.to_string(),
     };
-    let token = token.map(|token| Token {
+    let token = token.map(|token| TokenRecord {
         by: call.identity.to_string(),
         ..token
     });
     let Committed { revision, .. } = replace(store, restore, token).await?;
     let epoch = store.view().epoch();
     tracing::warn!(%revision, epoch, by = %call.identity, "everything was replaced by a backup");
-    Ok(axum::Json(Installed { revision, epoch }).into_response())
+    Ok(axum::Json(RestoreResponse { revision, epoch }).into_response())
 }
 
 #[cfg(test)]
 mod tests {
-    use torii_api::change::create_secret;
+    use torii_api::resources::system_change::create_secret;
     use torii_auth::keys::SigningKey;
     use torii_store::StoreConfig;
     use torii_store::backup::Header;
+
+    use torii_resource::Revision;
 
     use super::*;
 
@@ -274,7 +256,8 @@ mod tests {
     }
 
     fn backup(key: Option<&SigningKey>) -> Backup {
-        let resources = key.map(|key| secret(&Family::User.signing_key(1), &key.to_pem().unwrap()));
+        let resources =
+            key.map(|key| secret(&TokenFamily::User.signing_key(1), &key.to_pem().unwrap()));
         Backup {
             header: Header {
                 revision: Revision(1),
@@ -308,10 +291,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(StoreConfig::single("a", folder.path()), None).await;
         let store = store.unwrap();
-        let mesh = Family::Dataplane {
+        let mesh = TokenFamily::Dataplane {
             mesh: "default".to_owned(),
         };
-        let lists = [Family::User, mesh, Family::Zone].map(|family| family.revocations());
+        let lists = [TokenFamily::User, mesh, TokenFamily::Zone].map(|family| family.revocations());
         let changes = [(&lists[0], "then,since"), (&lists[1], "proxy")];
         let changes = changes.map(|(list, ids)| create_secret(list.clone(), ids));
         let proposal = Proposal {
@@ -323,8 +306,8 @@ mod tests {
         let view = store.view();
         let revoked = |first, part| {
             let keys = KeyRing::from_resources(&still_revoked(first, part, &view));
-            let user = ["then", "since", "other"].map(|id| keys.is_revoked(&Family::User, id));
-            let mesh = Family::Dataplane {
+            let user = ["then", "since", "other"].map(|id| keys.is_revoked(&TokenFamily::User, id));
+            let mesh = TokenFamily::Dataplane {
                 mesh: "default".to_owned(),
             };
             (user, keys.is_revoked(&mesh, "proxy"))
@@ -348,7 +331,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(StoreConfig::single("a", folder.path()), None).await;
         let store = store.unwrap();
-        let list = Family::User.revocations();
+        let list = TokenFamily::User.revocations();
         store.stage(1, 0, Vec::new()).await.unwrap();
         let proposal = Proposal {
             changes: vec![create_secret(list.clone(), "since")],
@@ -387,12 +370,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(StoreConfig::single("a", folder.path()), None).await;
         let store = store.unwrap();
-        let family = Family::User;
+        let family = TokenFamily::User;
         let list = family.revocations();
         let backup = vec![secret(&list, "then")];
         store.stage(1, 0, backup).await.unwrap();
 
-        let made = |id: &str| Token {
+        let made = |id: &str| TokenRecord {
             id: id.to_owned(),
             kind: "user".to_owned(),
             name: "ann".to_owned(),
@@ -404,7 +387,10 @@ mod tests {
             revoked: false,
         };
         let proposal = Proposal {
-            changes: vec![create_secret(list, "since"), made("since").recorded()],
+            changes: vec![
+                create_secret(list, "since"),
+                token_records::recorded(&made("since")),
+            ],
             ..Proposal::default()
         };
         store.propose(proposal).await.unwrap();
@@ -419,7 +405,7 @@ mod tests {
         for id in ["then", "since"] {
             assert!(keys.is_revoked(&family, id), "{id}");
         }
-        let known = issued::tokens(&view, &keys, Timestamp::UNIX_EPOCH);
+        let known = token_records::tokens(&view, &keys, Timestamp::UNIX_EPOCH);
         let known: Vec<_> = known.iter().map(|token| &*token.id).collect();
         let why = "they are good, and somebody may have to revoke them";
         assert_eq!(known, ["next", "since"], "{why}");

@@ -16,26 +16,27 @@ use futures::{Stream, StreamExt as _};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use torii_api::ends::{self, Expiring, Sort};
-use torii_api::inspect::{self, Observed};
-use torii_api::status as document;
-use torii_api::{Call, Problem, RestRoute, Routes, questions};
-use torii_auth::rights::Action;
-use torii_keep::Board;
+use torii_api::admin::blocked::blocked_problem;
+use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
+use torii_api::inspect::{self, InsightSnapshot};
+use torii_api::{AuthenticatedRequest, Problem, RestRoute, Routes, inspect::proxy_query};
+use torii_api_types::status as document;
+use torii_auth::rbac::Action;
+use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::Zone;
 use torii_resource::{Access, ResourceKey};
-use torii_runtime::{clock, offload};
-use torii_store::{Error as StoreError, Store, UnreachedVoter};
+use torii_runtime::{blocking_pool, clock};
+use torii_store::{Error as StoreError, Store, UnreachableVoter};
 
-use crate::authorities;
+use crate::ca_rotation;
+use crate::ca_state;
 use crate::cluster::cluster_id;
 use crate::members;
-use crate::questions::ZoneDesk;
 use crate::restore;
-use crate::status::outside;
-use crate::status::receipt::receipt;
-use crate::status::share::SharedStatus;
-use crate::succession;
+use crate::status::gossip::SharedStatus;
+use crate::status::out_of_scope;
+use crate::status::propagation::receipt;
+use crate::zone_query::ZoneQueryRouter;
 use crate::zones;
 
 /// Time for which a receipt is followed: unless the caller says otherwise, and at most.
@@ -52,9 +53,9 @@ pub(crate) struct GlobalRouteState {
     /// PEM of the authority that the node began with.
     pub(crate) authority: String,
     /// Certificates that the meshes need, with their ends.
-    pub(crate) certificates: watch::Receiver<Arc<Vec<Expiring>>>,
+    pub(crate) certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
     /// Board of what the control plane keeps true and is not yet so.
-    pub(crate) board: Board,
+    pub(crate) board: ReconcileStatus,
 }
 
 /// Every REST route of a node of the global, with the right that it needs.
@@ -68,8 +69,8 @@ pub(crate) fn own() -> Routes {
         .merge(restore::routes())
         .merge(members::routes())
         .merge(inspect::routes())
-        .merge(questions::routes::<ZoneDesk>())
-        .merge(authorities::routes())
+        .merge(proxy_query::routes::<ZoneQueryRouter>())
+        .merge(ca_rotation::routes())
 }
 
 fn routes() -> Routes {
@@ -92,11 +93,12 @@ fn routes() -> Routes {
 /// Secrets that zones have.
 async fn secrets(
     Extension(picture): Extension<Arc<GlobalRouteState>>,
-    call: Call,
+    call: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     call.require(Action::ReadResource(Access::Admin))?;
     let view = picture.store.view();
-    let found = offload::run(offload::SMALL + 1, move || zones::holdings(&view)).await?;
+    let found =
+        blocking_pool::run(blocking_pool::SMALL + 1, move || zones::holdings(&view)).await?;
     Ok(axum::Json(found).into_response())
 }
 
@@ -104,7 +106,7 @@ async fn secrets(
 async fn accept_kuma_zone(
     Extension(picture): Extension<Arc<GlobalRouteState>>,
     Path(name): Path<String>,
-    call: Call,
+    call: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     call.require(Action::AcceptZone)?;
     let known = picture.store.linearizable().await?;
@@ -130,10 +132,10 @@ async fn accept_kuma_zone(
 
 async fn status(
     Extension(picture): Extension<Arc<GlobalRouteState>>,
-    call: Call,
+    call: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     call.require(Action::ReadStatus)?;
-    let own = ends::of_caller(&call.proof);
+    let own = expiry::of_caller(&call.proof);
     Ok(axum::Json(picture.status(own).await).into_response())
 }
 
@@ -141,7 +143,7 @@ async fn status(
 async fn follow_receipt(
     Extension(picture): Extension<Arc<GlobalRouteState>>,
     Path(revision): Path<u64>,
-    call: Call,
+    call: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     call.require(Action::ReadStatus)?;
     let limit = match call.parameter("timeout") {
@@ -164,7 +166,7 @@ fn receipts(
     revision: u64,
 ) -> impl Stream<Item = Result<Bytes, serde_json::Error>> {
     let changes = picture.shared.changes();
-    let begin = Some((picture, changes, None::<document::Receipt>));
+    let begin = Some((picture, changes, None::<document::PropagationStatus>));
     futures::stream::unfold(begin, move |state| async move {
         let (picture, mut changes, told) = state?;
         loop {
@@ -190,13 +192,13 @@ fn receipts(
     })
 }
 
-fn line(receipt: &document::Receipt) -> Result<Bytes, serde_json::Error> {
+fn line(receipt: &document::PropagationStatus) -> Result<Bytes, serde_json::Error> {
     let mut line = serde_json::to_vec(receipt)?;
     line.push(b'\n');
     Ok(line.into())
 }
 
-impl Observed for GlobalRouteState {
+impl InsightSnapshot for GlobalRouteState {
     fn zones(&self) -> Vec<document::ReportedZone> {
         self.shared.of_resources(&self.store.view())
     }
@@ -212,41 +214,45 @@ impl GlobalRouteState {
     }
 
     /// Collects everything that ends: what the caller has, what the node has, what the zones and meshes have.
-    fn endings(&self, own: Option<Expiring>, zones: &[document::ReportedZone]) -> Vec<Expiring> {
+    fn endings(
+        &self,
+        own: Option<ExpiringCredential>,
+        zones: &[document::ReportedZone],
+    ) -> Vec<ExpiringCredential> {
         let of_zones = zones.iter().filter_map(|zone| {
             let remedy = format!(
                 "`torii generate zone-token --zone {}`, into the file that the zone reads",
                 zone.name
             );
-            Some(Expiring {
-                sort: Sort::ZoneToken,
+            Some(ExpiringCredential {
+                sort: CredentialKind::ZoneToken,
                 of: format!("Zone {}", zone.name),
                 validity: zone.token.filter(|_| zone.connected == Some(true))?,
                 remedy,
             })
         });
-        let mut endings: Vec<Expiring> = own.into_iter().chain(of_zones).collect();
+        let mut endings: Vec<ExpiringCredential> = own.into_iter().chain(of_zones).collect();
         endings.extend(self.end_of_authority());
         endings.extend_from_slice(&self.certificates.borrow());
         endings
     }
 
     /// The end of the cluster's present authority.
-    fn end_of_authority(&self) -> Option<Expiring> {
-        let succession = succession::of(&self.store.view());
+    fn end_of_authority(&self) -> Option<ExpiringCredential> {
+        let succession = ca_state::of(&self.store.view());
         let present = succession.and_then(|it| it.authorities.trusted.into_iter().next());
         let pem = present.as_ref().unwrap_or(&self.authority);
-        Some(Expiring {
+        Some(ExpiringCredential {
             remedy: "`torii global authority --rotate` makes another one".to_owned(),
-            ..ends::of_authority("the cluster", pem)?
+            ..expiry::of_authority("the cluster", pem)?
         })
     }
 
-    async fn status(&self, own: Option<Expiring>) -> document::Status {
+    async fn status(&self, own: Option<ExpiringCredential>) -> document::Status {
         let of_nodes = self.of_nodes().await;
         let view = self.store.view();
         let mut warnings = self.warnings.clone();
-        warnings.extend(succession::warning(&view));
+        warnings.extend(ca_state::warning(&view));
         let members = self.store.members().borrow().clone();
         let nodes = members
             .nodes
@@ -264,16 +270,11 @@ impl GlobalRouteState {
             })
             .collect();
         let zones = self.zones();
-        let (ends, mut problems) = ends::told(&self.endings(own, &zones), clock::now());
+        let (ends, mut problems) = expiry::told(&self.endings(own, &zones), clock::now());
         problems.extend(of_nodes);
-        problems.extend(outside::proxies(&view));
+        problems.extend(out_of_scope::proxies(&view));
         problems.extend(zones::unanswered(&view));
-        problems.extend(
-            self.board
-                .pending()
-                .into_iter()
-                .map(document::ReportedProblem::from),
-        );
+        problems.extend(self.board.pending().into_iter().map(blocked_problem));
         document::Status {
             role: "global".to_owned(),
             name: self.node.clone(),
@@ -293,7 +294,7 @@ impl GlobalRouteState {
 /// From what the leader says of the nodes; an error: there is none.
 fn of_nodes(
     differs: Result<Vec<String>, StoreError>,
-    unreached: &[UnreachedVoter],
+    unreached: &[UnreachableVoter],
 ) -> Vec<document::ReportedProblem> {
     let problem = |resource: String, reason: String| document::ReportedProblem {
         severity: document::Severity::Degraded,

@@ -6,43 +6,43 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 
-use torii_api::ends;
-use torii_api::inspect::Observer;
-use torii_api::{About, Api, TokenKeys, machine, router_with};
-use torii_auth::authority;
+use torii_api::admin::expiry;
+use torii_api::inspect::InsightSource;
+use torii_api::{Api, ServerInfo, TokenKeys, admin::admin_socket, router_with};
+use torii_auth::local_ca;
 use torii_auth::tls::TlsError;
-use torii_keep::{Board, Keeper};
+use torii_reconcile::{ReconcileStatus, Reconciler};
 use torii_resource::Mode;
 use torii_runtime::{
-    BindError, Blocker, Readiness, Shutdown, TaskRule, Tasks, clock, core_dumps, files,
+    BindError, Blocker, Readiness, Shutdown, TaskRule, Tasks, clock, core_dumps, fd_limit,
 };
 use torii_store::{OpenError, Store};
 use torii_telemetry::diagnostics;
 use torii_telemetry::metrics::{Metrics, MetricsError};
 
-use crate::authorities;
+use crate::admission::GlobalAdmissionHooks;
+use crate::bootstrap;
+use crate::ca_rotation;
+use crate::ca_state::{self, CurrentTrust};
 use crate::cluster::cluster_id;
-use crate::companions::GlobalCompanions;
 use crate::config::GlobalConfig;
 use crate::dial::Dialer;
-use crate::first;
-use crate::folder::{FolderError, NodeFolder};
-use crate::init::{self, GlobalOperator, InitError};
-use crate::keepers::homes::Homes;
-use crate::keepers::hostnames::HostnameGenerators;
-use crate::keepers::names::GlobalNames;
-use crate::keepers::orphans::Orphans;
+use crate::init::{self, GlobalAdminCredentials, InitError};
 use crate::members::{self, Members};
 use crate::metrics;
+use crate::node_dir::{NodeDir, NodeDirError};
 use crate::ports::{self, GlobalPorts, GlobalRouters};
-use crate::questions::{ZoneDesk, ZoneLines};
+use crate::reconcilers::gc::OrphanCollector;
+use crate::reconcilers::hostname_generators::HostnameGenerators;
+use crate::reconcilers::mesh_placement::MeshPlacementReconciler;
+use crate::reconcilers::vips::GlobalVipReconciler;
 use crate::routes::{self, GlobalRouteState};
-use crate::status::nodes;
-use crate::status::share::SharedStatus;
+use crate::status::gossip::SharedStatus;
+use crate::status::peer_watch;
 use crate::store;
-use crate::succession::{self, Present};
-use crate::unauthenticated::Unauthenticated;
-use crate::zones::{self, Zones};
+use crate::zone_allowlist::ZoneAllowlist;
+use crate::zone_query::{ZoneQueryRouter, ZoneQueryStreams};
+use crate::zones::{self, KdsServerState};
 
 /// Time limit for the end of all tasks once the process is asked to stop, and then for that of the port for peers.
 const STOP: Duration = Duration::from_secs(8);
@@ -52,7 +52,7 @@ const STOP: Duration = Duration::from_secs(8);
 pub enum GlobalStartError {
     /// The node's folder.
     #[error(transparent)]
-    Folder(#[from] FolderError),
+    Folder(#[from] NodeDirError),
     /// The folder of a cluster of one could not be made.
     #[error(transparent)]
     Init(#[from] InitError),
@@ -82,13 +82,13 @@ pub enum GlobalStartError {
 pub async fn run(
     config: GlobalConfig,
     shutdown: Shutdown,
-    first_start: impl FnOnce(&GlobalOperator),
+    first_start: impl FnOnce(&GlobalAdminCredentials),
 ) -> Result<(), GlobalStartError> {
-    files::raise_limit();
+    fd_limit::raise_limit();
     core_dumps::forbid();
     let path = config.folder();
-    let known = (config.dir.is_some() || NodeFolder::exists(&path))
-        .then(|| NodeFolder::read(&path))
+    let known = (config.dir.is_some() || NodeDir::exists(&path))
+        .then(|| NodeDir::read(&path))
         .transpose()?;
     let address = address(&config, known.as_ref());
     let several = known
@@ -99,7 +99,7 @@ pub async fn run(
     let ports = GlobalPorts::bind(&config, listening, several).await?;
     let mut folder = match known {
         // With a CA of its own a node can have a certificate for whatever address it has now.
-        Some(folder) if !authority::exists(&path) => folder,
+        Some(folder) if !local_ca::exists(&path) => folder,
         _ => alone(&config, address, first_start)?,
     };
     if folder.seed.is_none() && folder.cluster.members.len() == 1 && !store::begun(&config) {
@@ -116,32 +116,35 @@ pub async fn run(
     // Kept until the process ends: one that is no member never becomes ready.
     let unplaced = Arc::new(readiness.register("membership"));
     let shown = folder.shown()?;
-    let present = Present::new(folder.trusted()?);
-    succession::measure(&folder.ca_pem);
+    let present = CurrentTrust::new(folder.trusted()?);
+    ca_state::measure(&folder.ca_pem);
     let dialer = Dialer::new(&present.trusted, &shown)?;
     let store = store::open(&config, &folder, &dialer).await?;
     let shared = SharedStatus::new(&node, shutdown.token());
     let keys = TokenKeys::of(&store);
-    let board = Board::default();
+    let board = ReconcileStatus::default();
     if let Some(seed) = folder.seed.clone() {
         let cluster = folder.cluster.cluster_id.clone();
-        let first = first::run(store.clone(), cluster, seed, path.clone(), board.clone());
+        let first = bootstrap::run(store.clone(), cluster, seed, path.clone(), board.clone());
         tasks.spawn("first start", TaskRule::LOOP, first);
     }
     tasks.spawn_loop(
         "keeper orphans",
-        keep(store.clone(), Orphans, board.clone()),
+        keep(store.clone(), OrphanCollector, board.clone()),
     );
-    tasks.spawn_loop("keeper homes", keep(store.clone(), Homes, board.clone()));
+    tasks.spawn_loop(
+        "keeper homes",
+        keep(store.clone(), MeshPlacementReconciler, board.clone()),
+    );
     tasks.spawn_loop(
         "keeper names",
-        keep(store.clone(), GlobalNames::default(), board.clone()),
+        keep(store.clone(), GlobalVipReconciler::default(), board.clone()),
     );
     tasks.spawn_loop(
         "keeper hostnames",
         keep(store.clone(), HostnameGenerators, board.clone()),
     );
-    let machine = machine::serve(
+    let machine = admin_socket::serve(
         config.data_dir.clone(),
         format!("node {node}"),
         store.clone(),
@@ -160,7 +163,7 @@ pub async fn run(
     members.revive(&path);
     let renewing = members::keep_certificate(members.clone(), path.clone());
     tasks.spawn_loop("certificate", renewing);
-    let following = authorities::follow(members.clone(), path.clone());
+    let following = ca_rotation::follow(members.clone(), path.clone());
     tasks.spawn_loop("authorities", following);
     // Only of use to a machine that has just joined; later it may be gone.
     let token = config.token_file.as_deref();
@@ -169,24 +172,24 @@ pub async fn run(
     tasks.spawn("membership", TaskRule::LOOP, belonging);
     tasks.spawn_loop("readiness", follow_readiness(store.clone(), waiting));
     tasks.spawn_loop("metrics upkeep", telemetry.clone().upkeep(shutdown.token()));
-    let desk = ZoneDesk {
+    let desk = ZoneQueryRouter {
         node: node.as_str().into(),
         store: store.clone(),
         shared: shared.clone(),
         dialer: dialer.clone(),
-        lines: ZoneLines::default(),
+        lines: ZoneQueryStreams::default(),
     };
-    let following = nodes::follow(store.clone(), shared.clone(), dialer);
+    let following = peer_watch::follow(store.clone(), shared.clone(), dialer);
     tasks.spawn_loop("status of other nodes", following);
 
     let followed = watch::Sender::default();
     let certificates = followed.subscribe();
     tasks.spawn_loop(
         "ends of certificates",
-        ends::follow(store.clone(), followed),
+        expiry::follow(store.clone(), followed),
     );
 
-    let about = About::this_process(&node);
+    let about = ServerInfo::this_process(&node);
     let zones = zones(&config, &desk, &keys, &about, &shutdown);
     let resyncing = zones::resync(store.clone(), zones.roster.clone());
     tasks.spawn_loop("zones that tell all again", resyncing);
@@ -199,12 +202,12 @@ pub async fn run(
         certificates,
         board,
     });
-    let companions = GlobalCompanions::new(shared.clone(), store.members());
+    let companions = GlobalAdmissionHooks::new(shared.clone(), store.members());
     let api = Api::new(store.clone(), Mode::Global, keys, about)
         .with_companions(Arc::new(companions))
         .with_stop(shutdown.token());
     let own = || {
-        let observer = Observer(Arc::<GlobalRouteState>::clone(&picture));
+        let observer = InsightSource(Arc::<GlobalRouteState>::clone(&picture));
         let routes = routes::own().with(Arc::clone(&picture)).with(observer);
         let routes = routes.with(members.clone()).with(shared.clone());
         routes.with(desk.clone())
@@ -213,7 +216,7 @@ pub async fn run(
         peers: ports::for_peers(&store, &members, &desk),
         kds: zones::router(&zones),
         http: router_with(api.clone().over_plain_http(), own()),
-        api: authorities::told(router_with(api, own()), &present),
+        api: ca_rotation::told(router_with(api, own()), &present),
         diagnostics: diagnostics::router(readiness, telemetry),
     };
     let peer_port = ports.serve(&tasks, &present.trusted, &shown, routers)?;
@@ -229,13 +232,13 @@ pub async fn run(
 }
 
 /// Runs a keeper whose wish depends on the state alone.
-async fn keep<K: Keeper>(store: Store, keeper: K, board: Board) {
-    torii_keep::run(store, keeper, board, &Notify::new()).await;
+async fn keep<K: Reconciler>(store: Store, keeper: K, board: ReconcileStatus) {
+    torii_reconcile::run(store, keeper, board, &Notify::new()).await;
 }
 
 /// The one asked for, else the one that the node has had.
-fn address(config: &GlobalConfig, known: Option<&NodeFolder>) -> IpAddr {
-    let known = known.and_then(NodeFolder::this).map(|this| this.address);
+fn address(config: &GlobalConfig, known: Option<&NodeDir>) -> IpAddr {
+    let known = known.and_then(NodeDir::this).map(|this| this.address);
     config
         .address
         .or(known)
@@ -246,8 +249,8 @@ fn address(config: &GlobalConfig, known: Option<&NodeFolder>) -> IpAddr {
 fn alone(
     config: &GlobalConfig,
     address: IpAddr,
-    first_start: impl FnOnce(&GlobalOperator),
-) -> Result<NodeFolder, GlobalStartError> {
+    first_start: impl FnOnce(&GlobalAdminCredentials),
+) -> Result<NodeDir, GlobalStartError> {
     let path = config.folder();
     let begun = store::begun(config);
     let made = || init::single(&path, address, &config.san, clock::now(), begun);
@@ -260,26 +263,26 @@ fn alone(
 
 fn zones(
     config: &GlobalConfig,
-    desk: &ZoneDesk,
+    desk: &ZoneQueryRouter,
     keys: &TokenKeys,
-    about: &About,
+    about: &ServerInfo,
     shutdown: &Shutdown,
-) -> Zones {
+) -> KdsServerState {
     metrics::unauthenticated_zones(config.unauthenticated_zones.len());
-    Zones {
+    KdsServerState {
         store: desk.store.clone(),
         keys: keys.clone(),
         shared: desk.shared.clone(),
         about: Arc::new(about.clone()),
         unauthenticated: Arc::new(config.unauthenticated_zones.clone()),
         encoder: zones::Encoder::default(),
-        roster: zones::Roster::default(),
+        roster: zones::ZoneRegistry::default(),
         lines: desk.lines.clone(),
         stop: shutdown.token(),
     }
 }
 
-fn warnings(unauthenticated: &Unauthenticated) -> Vec<String> {
+fn warnings(unauthenticated: &ZoneAllowlist) -> Vec<String> {
     let warnings = unauthenticated.warnings();
     for warning in &warnings {
         tracing::warn!("{warning}");

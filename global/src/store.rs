@@ -3,11 +3,11 @@
 
 use futures::FutureExt as _;
 
-use torii_store::{Error, Member, OpenError, Store, StoreConfig, quarantine};
+use torii_store::{Error, Member, OpenError, Store, StoreConfig, disk::quarantine};
 
 use crate::config::GlobalConfig;
 use crate::dial::Dialer;
-use crate::folder::NodeFolder;
+use crate::node_dir::NodeDir;
 use crate::peers::{self, peer_address};
 
 /// Whether the node has data: a log that was begun has something in it.
@@ -21,7 +21,7 @@ pub(crate) fn begun(config: &GlobalConfig) -> bool {
 /// As [`Store::open`]; damaged data are an error only where there is nobody to get them from again.
 pub(crate) async fn open(
     config: &GlobalConfig,
-    folder: &NodeFolder,
+    folder: &NodeDir,
     dialer: &Dialer,
 ) -> Result<Store, OpenError> {
     let begun = begun(config);
@@ -49,7 +49,7 @@ pub(crate) async fn open(
 
 /// Stops the store. Data that turned out to be older than what the node has told others are set aside, as damaged ones are,
 /// for the next start to begin anew.
-pub(crate) async fn close(store: &Store, config: &GlobalConfig, folder: &NodeFolder) {
+pub(crate) async fn close(store: &Store, config: &GlobalConfig, folder: &NodeDir) {
     let stopped = store.stopped().now_or_never().flatten();
     store.shutdown().await;
     if let Some(Error::Outdated(_)) = stopped
@@ -64,7 +64,7 @@ fn is_beyond_use(error: &OpenError) -> bool {
     matches!(error, OpenError::Damaged { .. })
 }
 
-fn store_config(config: &GlobalConfig, folder: &NodeFolder) -> StoreConfig {
+fn store_config(config: &GlobalConfig, folder: &NodeDir) -> StoreConfig {
     let cluster = &folder.cluster;
     let address = folder.this().map(|this| peer_address(this.address));
     let this = Member {

@@ -8,12 +8,12 @@ use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, ReflectMe
 use serde_json::Value;
 
 mod canonical;
+mod empty_any;
 mod patch;
-mod untyped;
 mod walk;
 
 pub use patch::Patch;
-pub use walk::Place;
+pub use walk::FieldLocation;
 
 static KUMA: LazyLock<DescriptorPool> = LazyLock::new(|| {
     let bytes: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/torii.descriptors.bin"));
@@ -76,13 +76,13 @@ pub enum DescriptorError {
 /// When the type, or that of an `Any` inside, is unknown, or the bytes are not that message.
 pub fn to_json(type_url: &str, bytes: &[u8]) -> Result<Value, DescriptorError> {
     let mut message = decode(type_url, bytes)?;
-    let untyped = untyped::stand_in(&mut message);
+    let untyped = empty_any::stand_in(&mut message);
     let mut json = serde_json::to_value(&message).map_err(|source| DescriptorError::Json {
         type_name: message.descriptor().full_name().to_owned(),
         source,
     })?;
     if untyped {
-        untyped::hide(&mut json);
+        empty_any::hide(&mut json);
     }
     // Maps come out of hash maps.
     json.sort_all_objects();
@@ -114,7 +114,7 @@ pub fn canonical(type_url: &str, bytes: &[u8]) -> Result<Vec<u8>, DescriptorErro
 pub fn texts(
     type_url: &str,
     bytes: &[u8],
-    mut visit: impl FnMut(Place<'_>, &str),
+    mut visit: impl FnMut(FieldLocation<'_>, &str),
 ) -> Result<(), DescriptorError> {
     walk::texts(&decode(type_url, bytes)?, &mut visit);
     Ok(())
@@ -124,7 +124,7 @@ pub fn texts(
 fn read(descriptor: MessageDescriptor, json: &Value) -> Result<DynamicMessage, DescriptorError> {
     let type_name = descriptor.full_name().to_owned();
     let mut json = json.clone();
-    untyped::show(&descriptor, &mut json);
+    empty_any::show(&descriptor, &mut json);
     DynamicMessage::deserialize(descriptor, json)
         .map_err(|source| DescriptorError::Json { type_name, source })
 }

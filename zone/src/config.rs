@@ -10,8 +10,9 @@ use std::time::Duration;
 use clap::Args;
 use serde::Deserialize;
 
-use torii_names::{VipRangeError, VipRanges};
+use torii_runtime::duration::DurationOrSeconds;
 use torii_runtime::settings::{self, SettingsError};
+use torii_vip::{VipCidrError, VipCidrs};
 
 /// Port of bootstrap and ADS, for data plane proxies.
 pub const DATAPLANE_PORT: u16 = 5678;
@@ -80,29 +81,40 @@ pub struct ZoneFlags {
     #[arg(long, env = "TORII_ZONE_HTTP")]
     pub http: bool,
     /// Seconds that a changed route waits for its new clusters to be warm in Envoy [default: 2]
-    #[arg(long, env = "TORII_ZONE_WARMING_SECONDS", value_name = "SECONDS")]
-    pub warming_seconds: Option<u64>,
+    #[arg(
+        long,
+        alias = "warming-seconds",
+        env = "TORII_ZONE_WARMING_SECONDS",
+        value_name = "DURATION"
+    )]
+    #[serde(alias = "warming-seconds")]
+    pub warming_seconds: Option<DurationOrSeconds>,
     /// Seconds after which the Dataplane of a proxy that went away is deleted, if the proxy registered it [default: 10]
     #[arg(
         long,
+        alias = "deregistration-seconds",
         env = "TORII_ZONE_DEREGISTRATION_SECONDS",
-        value_name = "SECONDS"
+        value_name = "DURATION"
     )]
-    pub deregistration_seconds: Option<u64>,
+    #[serde(alias = "deregistration-seconds")]
+    pub deregistration_seconds: Option<DurationOrSeconds>,
     /// Let a proxy whose token names no service bring a Dataplane of any service, as Kuma does
     #[arg(long, env = "TORII_ZONE_NAME_ONLY_DATAPLANE_TOKENS")]
     pub name_only_dataplane_tokens: bool,
     /// Give gateways a route table for each host: with thousands of routes a change sends that of its host alone
-    #[arg(long, env = "TORII_ZONE_HOST_TABLES")]
+    #[arg(long, alias = "host-tables", env = "TORII_ZONE_HOST_TABLES")]
+    #[serde(alias = "host-tables")]
     pub host_tables: bool,
     /// Network from which names have their virtual addresses in this zone, e.g. 10.240.0.0/16, where 240.0.0.0/8 is in use or refused;
     /// one of IPv6, e.g. fd00:240::/64, gives them IPv6 addresses too [default: 240.0.0.0/8, the same in every zone]
     #[arg(
         long,
+        alias = "vip-range",
         env = "TORII_ZONE_VIP_RANGE",
         value_name = "NETWORK",
         value_delimiter = ','
     )]
+    #[serde(alias = "vip-range")]
     pub vip_range: Vec<String>,
     /// Address of the Kubernetes cluster that the zone is in; every pod has it
     #[arg(long, env = "KUBERNETES_SERVICE_HOST", value_name = "IP", hide = true)]
@@ -144,7 +156,7 @@ pub struct ZoneConfig {
     /// Whether gateways get a route table for each host.
     pub host_tables: bool,
     /// Networks of the names' virtual addresses.
-    pub vip_ranges: VipRanges,
+    pub vip_ranges: VipCidrs,
     /// Address of the Kubernetes cluster that the zone is in.
     pub kubernetes: Option<IpAddr>,
 }
@@ -203,7 +215,7 @@ pub enum ZoneConfigError {
     ClearText(String),
     /// Names cannot have addresses there.
     #[error("--vip-range: {0}")]
-    BadRange(#[from] VipRangeError),
+    BadRange(#[from] VipCidrError),
     /// No place for the data.
     #[error("there is no home directory to keep data in: say --data-dir FOLDER")]
     NoHome,
@@ -240,9 +252,10 @@ impl ZoneFlags {
                 .or(file.diagnostics_port)
                 .unwrap_or(DIAGNOSTICS_PORT),
         );
-        let vip_ranges = VipRanges::read(settings::list(self.vip_range, file.vip_range))?;
-        let seconds = |flag: Option<u64>, file: Option<u64>, default| {
-            Duration::from_secs(flag.or(file).unwrap_or(default))
+        let vip_ranges = VipCidrs::read(settings::list(self.vip_range, file.vip_range))?;
+        let seconds = |flag: Option<DurationOrSeconds>, file, default| {
+            flag.or(file)
+                .map_or(Duration::from_secs(default), |value| value.0)
         };
         Ok(ZoneConfig {
             globals: globals

@@ -4,7 +4,7 @@ use torii_mesh::ProxyId;
 
 /// The body of `POST /bootstrap`, and the document that is made from it.
 pub fn bootstrap(body: &[u8]) {
-    crate::bootstrap::fuzz(body);
+    crate::proxies::bootstrap::fuzz(body);
 }
 
 /// The Dataplane that a proxy sends, in a bootstrap request or in its node's metadata.
@@ -13,5 +13,5 @@ pub fn dataplane(text: &str) {
         mesh: "default".to_owned(),
         name: "a".to_owned(),
     };
-    let _ = crate::admission::parse_resource(text, &id);
+    let _ = crate::proxies::admission::parse_resource(text, &id);
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use torii_api::ends;
-use torii_api::status::ProxyState;
+use torii_api::admin::expiry;
+use torii_api_types::status::ProxyState;
 use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_resource::registry;
 use torii_telemetry::metrics::{Description, Type};
 
-use crate::certificates;
+use crate::pki::certificates;
 
 const STORED: &str = "torii_zone_stored_seconds";
 const RENDERED: &str = "torii_zone_rendered_seconds";
@@ -23,7 +23,7 @@ const REVISION: &str = "torii_zone_global_revision";
 
 /// Every metric of this crate.
 const DESCRIPTIONS: &[Description] = &[
-    Description::new(ends::METRIC, Type::Gauge, ends::METRIC_HELP),
+    Description::new(expiry::METRIC, Type::Gauge, expiry::METRIC_HELP),
     Description::new(
         STORED,
         Type::Histogram,
@@ -77,7 +77,7 @@ pub fn describe() {
     torii_telemetry::metrics::describe(certificates::metrics::DESCRIPTIONS);
     torii_ads::metrics::describe();
     torii_store::metrics::describe();
-    torii_keep::metrics::describe();
+    torii_reconcile::metrics::describe();
 }
 
 /// A transaction of the global is durable.

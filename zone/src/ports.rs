@@ -9,7 +9,7 @@ use rustls::ServerConfig;
 use tokio::net::TcpListener;
 
 use torii_runtime::{
-    BindError, PlainPorts, ServeOptions, TaskRule, Tasks, bind, serve_tls, settings,
+    BindError, PlaintextListeners, ServeOptions, TaskRule, Tasks, bind, serve_tls, settings,
 };
 
 use crate::config::{HTTP_PORT, ZoneConfig};
@@ -19,7 +19,7 @@ use crate::config::{HTTP_PORT, ZoneConfig};
 pub(crate) struct ZonePorts {
     dataplane: TcpListener,
     api: TcpListener,
-    plain: PlainPorts,
+    plain: PlaintextListeners,
 }
 
 /// Routers of the ports.
@@ -43,7 +43,7 @@ impl ZonePorts {
         Ok(Self {
             dataplane: bind(dataplane, "bootstrap and ADS", "--dataplane-port").await?,
             api: bind(at(config.api_port), "the REST API", "--api-port").await?,
-            plain: PlainPorts::bind(config.diagnostics, http).await?,
+            plain: PlaintextListeners::bind(config.diagnostics, http).await?,
         })
     }
 

@@ -8,53 +8,54 @@ use tokio::sync::{Notify, watch};
 use tokio_util::task::TaskTracker;
 use tonic::service::Routes;
 
-use torii_ads::{AdsServer, Reports};
-use torii_api::door::prove_first;
-use torii_api::ends::{self, Expiring};
-use torii_api::inspect::Observer;
-use torii_api::{About, Api, TokenKeys, machine, router_with};
+use torii_ads::{AdsServer, ProxyStatusTable};
+use torii_api::admin::expiry::{self, ExpiringCredential};
+use torii_api::authn::authn_layer::prove_first;
+use torii_api::inspect::InsightSource;
+use torii_api::{Api, ServerInfo, TokenKeys, admin::admin_socket, router_with};
 use torii_auth::token::{self, TokenFileError};
-use torii_keep::Board;
+use torii_kds::kuma::ZoneInstanceId;
 use torii_proto::envoy::service::health::v3::health_discovery_service_server::HealthDiscoveryServiceServer;
 use torii_proto::envoy::service::load_stats::v3::load_reporting_service_server::LoadReportingServiceServer;
-use torii_redirect::LocalMachine;
+use torii_reconcile::ReconcileStatus;
 use torii_resource::Mode;
 use torii_runtime::{
-    BindError, Blocker, Readiness, Refusals, Shutdown, TaskRule, Tasks, clock, core_dumps, files,
+    BindError, Blocker, Readiness, RejectionLog, Shutdown, TaskRule, Tasks, clock, core_dumps,
+    fd_limit,
 };
 use torii_store::{OpenError, Store, StoreConfig};
-use torii_sync::kuma::Process;
 use torii_telemetry::diagnostics;
 use torii_telemetry::metrics::{Metrics, MetricsError};
+use torii_transparent_proxy::HostInfo;
 
-use crate::absences::Absences;
-use crate::admission::{Door, UNTIL_FREE};
-use crate::backends::{Backends, LoadReports};
-use crate::bootstrap::{self, Bootstrap};
-use crate::census::Census;
-use crate::certificates::ProxyCertificates;
+use crate::api::proxy_query::ProxyQueryHandler;
+use crate::api::routes::{self, ZoneRouteState};
 use crate::config::ZoneConfig;
-use crate::identity::{self, IdentityError, ZoneIdentity, ZoneOperator};
-use crate::ingress::ZoneOffer;
-use crate::insight::Insight;
-use crate::keepers::departures::Departures;
-use crate::keepers::ingresses::IngressAnnouncements;
-use crate::keepers::names::ZoneNames;
-use crate::last_good::LastGoodVersions;
-use crate::local;
+use crate::cross_zone::ingress::AdvertisedServices;
+use crate::cross_zone::vip_cidr::{self, ZoneVipCidrError};
+use crate::engine::Engine;
+use crate::engine::last_known_good::LastKnownGood;
+use crate::engine::resolver;
+use crate::engine::snapshot_cache::SnapshotCache;
+use crate::failover::replication::ReplicationTracker;
+use crate::health::endpoint_health::{EndpointHealthTracker, LrsService};
+use crate::health::hds::HdsService;
+use crate::kds_client::{KdsClient, KdsClientStatus};
 use crate::metrics;
-use crate::names;
-use crate::own::{self, OwnError};
+use crate::pki::certificates::ProxyCertificates;
+use crate::pki::identity::{self, IdentityError, ZoneAdminCredentials, ZoneIdentity};
 use crate::ports::{ZonePorts, ZoneRouters};
-use crate::probes::ServiceProbes;
-use crate::ranges::{self, RangeError};
-use crate::regen::Engine;
-use crate::rivals::Rivals;
-use crate::routes::{self, ZoneRouteState};
-use crate::second_copy::SecondCopies;
-use crate::slots::Slots;
-use crate::upstream::{Upstream, UpstreamStatus};
-use crate::vouchers::Vouchers;
+use crate::proxies::admission::{ProxyAdmission, UNTIL_FREE};
+use crate::proxies::attestation::AttestationTokens;
+use crate::proxies::bootstrap::{self, Bootstrap};
+use crate::proxies::grace_period::DisconnectTracker;
+use crate::proxies::inventory::ProxyInventory;
+use crate::proxies::name_conflicts::NameConflicts;
+use crate::reconcilers::deregistration::DeregistrationReconciler;
+use crate::reconcilers::vips::ZoneVipReconciler;
+use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
+use crate::storage::local_state::{self, LocalStateError};
+use crate::storage::replica;
 
 /// Time that everything has to end once the process is asked to stop.
 const STOP: Duration = Duration::from_secs(8);
@@ -76,10 +77,10 @@ pub enum ZoneStartError {
     Store(#[from] OpenError),
     /// File with what only the zone has.
     #[error(transparent)]
-    Own(#[from] OwnError),
+    Own(#[from] LocalStateError),
     /// Networks in which names are to have their addresses.
     #[error(transparent)]
-    Range(#[from] RangeError),
+    Range(#[from] ZoneVipCidrError),
     /// The metrics recorder.
     #[error(transparent)]
     Metrics(#[from] MetricsError),
@@ -92,9 +93,9 @@ pub enum ZoneStartError {
 pub async fn run(
     config: ZoneConfig,
     shutdown: Shutdown,
-    way_in: impl FnOnce(&ZoneOperator),
+    way_in: impl FnOnce(&ZoneAdminCredentials),
 ) -> Result<(), ZoneStartError> {
-    files::raise_limit();
+    fd_limit::raise_limit();
     core_dumps::forbid();
     let config = Arc::new(config);
     let telemetry = Metrics::install(&[("role", "zone"), ("zone", &config.name)])?;
@@ -113,15 +114,16 @@ pub async fn run(
     if let Some(path) = config
         .token_file
         .as_ref()
-        .filter(|_| !local::followed(&store.view()))
+        .filter(|_| !replica::followed(&store.view()))
         && let Err(error) = token::from_file(path)
     {
         store.shutdown().await;
         return Err(error.into());
     }
-    let came_back = own::restore(&store, &config.data_dir).await?;
-    let networks = LocalMachine::networks();
-    if let Err(error) = ranges::choose(&config, &store, &networks, came_back, clock::now()).await {
+    let came_back = local_state::restore(&store, &config.data_dir).await?;
+    let networks = HostInfo::networks();
+    if let Err(error) = vip_cidr::choose(&config, &store, &networks, came_back, clock::now()).await
+    {
         store.shutdown().await;
         return Err(error.into());
     }
@@ -131,7 +133,7 @@ pub async fn run(
     }
 
     let tasks = Tasks::new(shutdown.clone());
-    let kept = own::keep(store.clone(), config.data_dir.clone());
+    let kept = local_state::keep(store.clone(), config.data_dir.clone());
     tasks.spawn_loop("file of what only the zone has", kept);
     let readiness = Readiness::new();
     let parts = Parts::new(&config, &identity, store.clone(), &tasks, &readiness);
@@ -141,13 +143,13 @@ pub async fn run(
     let certificates = followed.subscribe();
     tasks.spawn_loop(
         "ends of certificates",
-        ends::follow(store.clone(), followed),
+        expiry::follow(store.clone(), followed),
     );
-    let authority = ends::of_authority("the zone", &identity.ca_pem);
-    ends::measure(authority.as_slice());
+    let authority = expiry::of_authority("the zone", &identity.ca_pem);
+    expiry::measure(authority.as_slice());
     let picture = parts.picture(authority, certificates, &shutdown);
     let own = || {
-        let observer = Observer(Arc::<ZoneRouteState>::clone(&picture));
+        let observer = InsightSource(Arc::<ZoneRouteState>::clone(&picture));
         let routes = routes::own().with(picture.insight.clone());
         routes.with(Arc::clone(&picture)).with(observer)
     };
@@ -167,20 +169,20 @@ pub async fn run(
     // First the streams and requests, then the store under them.
     tasks.join(STOP).await;
     // What the last requests have written.
-    own::save(&store, &config.data_dir);
+    local_state::save(&store, &config.data_dir);
     store.shutdown().await;
     Ok(())
 }
 
 /// Parts that the routes and services of a zone are made from.
 struct Parts {
-    upstream: Upstream,
-    slots: Slots,
-    reports: Reports,
-    backends: Backends,
-    absences: Absences,
-    offer: ZoneOffer,
-    board: Board,
+    upstream: KdsClient,
+    slots: SnapshotCache,
+    reports: ProxyStatusTable,
+    backends: EndpointHealthTracker,
+    absences: DisconnectTracker,
+    offer: AdvertisedServices,
+    board: ReconcileStatus,
     keys: TokenKeys,
 }
 
@@ -193,9 +195,9 @@ impl Parts {
         tasks: &Tasks,
         readiness: &Readiness,
     ) -> Self {
-        let slots = Slots::default();
+        let slots = SnapshotCache::default();
         let certificates = ProxyCertificates::new(clock::now);
-        let backends = Backends::default();
+        let backends = EndpointHealthTracker::default();
         let (engine, handle) = Engine::new(
             &config.name,
             store.clone(),
@@ -203,14 +205,14 @@ impl Parts {
             certificates,
             backends.clone(),
         );
-        let offer = ZoneOffer::default();
+        let offer = AdvertisedServices::default();
         let engine = engine
             .with_host_tables(config.host_tables)
             .with_offer(offer.clone())
             .with_tunnels(identity.tunnel.clone());
-        let reports = Reports::new();
-        let (absences, board) = (Absences::default(), Board::default());
-        let departures = Departures {
+        let reports = ProxyStatusTable::new();
+        let (absences, board) = (DisconnectTracker::default(), ReconcileStatus::default());
+        let departures = DeregistrationReconciler {
             absences: absences.clone(),
             slots: slots.clone(),
             reports: reports.clone(),
@@ -218,7 +220,7 @@ impl Parts {
         };
         let departures = keep(store.clone(), departures, board.clone(), absences.clone());
         tasks.spawn_loop("keeper departures", departures);
-        let ingresses = IngressAnnouncements {
+        let ingresses = ZoneIngressReconciler {
             offer: offer.clone(),
             slots: slots.clone(),
             zone: config.name.clone(),
@@ -228,28 +230,28 @@ impl Parts {
         tasks.spawn_loop("keeper ingresses", ingresses);
         let own_names = keep_names(store.clone(), board.clone());
         tasks.spawn_loop("keeper names", own_names);
-        let census = Census::new(handle.picture(), slots.clone(), reports.clone());
+        let census = ProxyInventory::new(handle.picture(), slots.clone(), reports.clone());
         tasks.spawn_loop("census", census.clone().follow());
-        let about = Arc::new(About::this_process(&config.name));
-        let insight = Insight {
+        let about = Arc::new(ServerInfo::this_process(&config.name));
+        let insight = ProxyQueryHandler {
             zone: config.name.as_str().into(),
             engine: handle.clone(),
             slots: slots.clone(),
             backends: backends.clone(),
         };
-        let standing = UpstreamStatus {
-            inherited: local::inherited(&store.view()),
-            ..UpstreamStatus::default()
+        let standing = KdsClientStatus {
+            inherited: replica::inherited(&store.view()),
+            ..KdsClientStatus::default()
         };
-        let upstream = Upstream {
+        let upstream = KdsClient {
             config: Arc::clone(config),
             store: store.clone(),
             engine: handle,
             census,
             insight,
-            vouchers: Vouchers::default(),
-            rivals: Rivals::default(),
-            process: Arc::new(Process {
+            vouchers: AttestationTokens::default(),
+            rivals: NameConflicts::default(),
+            process: Arc::new(ZoneInstanceId {
                 instance: about.instance_id.clone(),
                 folder: identity.fingerprint.clone(),
                 address: config.address,
@@ -258,11 +260,11 @@ impl Parts {
             standing: Arc::new(watch::Sender::new(standing)),
             again: Arc::new(Notify::new()),
             storing: TaskTracker::new(),
-            second_copies: SecondCopies::default(),
+            second_copies: ReplicationTracker::default(),
             unstored: Arc::default(),
         };
         let keys = TokenKeys::of(&store);
-        let machine = machine::serve(
+        let machine = admin_socket::serve(
             config.data_dir.clone(),
             format!("zone {}", config.name),
             store,
@@ -274,7 +276,7 @@ impl Parts {
         let copy = readiness.register("copy of the global");
         tasks.spawn_loop("readiness", follow_readiness(upstream.clone(), copy));
         tasks.spawn_loop("global", upstream.clone().run(stop));
-        let names = names::follow(upstream.store.clone(), upstream.engine.clone());
+        let names = resolver::follow(upstream.store.clone(), upstream.engine.clone());
         tasks.spawn_loop("host names", names);
         Self {
             upstream,
@@ -290,8 +292,8 @@ impl Parts {
 
     fn picture(
         &self,
-        own: Option<Expiring>,
-        certificates: watch::Receiver<Arc<Vec<Expiring>>>,
+        own: Option<ExpiringCredential>,
+        certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
         shutdown: &Shutdown,
     ) -> Arc<ZoneRouteState> {
         let upstream = self.upstream.clone();
@@ -313,9 +315,9 @@ impl Parts {
     fn api(&self, shutdown: &Shutdown) -> Api {
         let upstream = &self.upstream;
         let mode = Mode::Zone(upstream.config.name.clone());
-        let about = About::clone(&upstream.about);
+        let about = ServerInfo::clone(&upstream.about);
         Api::new(upstream.store.clone(), mode, self.keys.clone(), about)
-            .with_companions(Arc::new(LastGoodVersions))
+            .with_companions(Arc::new(LastKnownGood))
             .with_stop(shutdown.token())
             .with_second_copy(Arc::new(upstream.second_copies.clone()))
     }
@@ -323,9 +325,9 @@ impl Parts {
     /// Bootstrap, ADS, load reports and probes.
     fn dataplane(&self, identity: ZoneIdentity, shutdown: &Shutdown) -> Router {
         let upstream = self.upstream.clone();
-        let blank = !local::followed(&upstream.store.view());
+        let blank = !replica::followed(&upstream.store.view());
         let config = upstream.config;
-        let door = Door {
+        let door = ProxyAdmission {
             api: self.api(shutdown),
             store: upstream.store,
             keys: self.keys.clone(),
@@ -364,13 +366,13 @@ impl Parts {
             port: config.dataplane_port,
             bodies: Bootstrap::bodies(),
         };
-        let probes = ServiceProbes { door: door.clone() };
-        let loads = LoadReports {
+        let probes = HdsService { door: door.clone() };
+        let loads = LrsService {
             door: door.clone(),
             backends: self.backends.clone(),
         };
         // Bootstrap carries its token in the body: it has a door of its own.
-        let refusals = Refusals::new("dataplane");
+        let refusals = RejectionLog::new("dataplane");
         let streams = Routes::new(ads.into_service());
         let streams = streams.add_service(LoadReportingServiceServer::new(loads));
         let streams = streams.add_service(HealthDiscoveryServiceServer::new(probes));
@@ -381,27 +383,32 @@ impl Parts {
 }
 
 /// Runs the keeper of those who are away.
-async fn keep(store: Store, keeper: Departures, board: Board, absences: Absences) {
-    torii_keep::run(store, keeper, board, absences.news()).await;
+async fn keep(
+    store: Store,
+    keeper: DeregistrationReconciler,
+    board: ReconcileStatus,
+    absences: DisconnectTracker,
+) {
+    torii_reconcile::run(store, keeper, board, absences.news()).await;
 }
 
 /// Runs the keeper of what ingresses say.
-async fn keep_ingresses(store: Store, keeper: IngressAnnouncements, board: Board) {
+async fn keep_ingresses(store: Store, keeper: ZoneIngressReconciler, board: ReconcileStatus) {
     let offer = keeper.offer.clone();
-    torii_keep::run(store, keeper, board, offer.news()).await;
+    torii_reconcile::run(store, keeper, board, offer.news()).await;
 }
 
 /// Runs the keeper of the names that the global has no address for.
-async fn keep_names(store: Store, board: Board) {
-    torii_keep::run(store, ZoneNames::default(), board, &Notify::new()).await;
+async fn keep_names(store: Store, board: ReconcileStatus) {
+    torii_reconcile::run(store, ZoneVipReconciler::default(), board, &Notify::new()).await;
 }
 
 /// Ready when there is a copy of a global to serve from, and it is turned into configuration. Whether the global is
 /// reachable has nothing to do with it.
-async fn follow_readiness(upstream: Upstream, copy: Blocker) {
+async fn follow_readiness(upstream: KdsClient, copy: Blocker) {
     let mut generated = upstream.engine.generated();
     let mut standing = upstream.standing.subscribe();
-    while !local::followed(&upstream.store.view()) {
+    while !replica::followed(&upstream.store.view()) {
         let mut reason = "the zone has never followed a global".to_owned();
         {
             let standing = standing.borrow_and_update();

@@ -7,34 +7,34 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
-use torii_ads::Reports;
+use torii_ads::ProxyStatusTable;
 use torii_api::TokenKeys;
-use torii_api::change::{create, create_secret};
+use torii_api::resources::system_change::{create, create_secret};
 use torii_auth::token::{Claims, DataplaneClaims, issue};
-use torii_auth::{Family, KeyRing, ProxyToken, SigningKey, ZoneClaims};
-use torii_keep::Board;
+use torii_auth::{KeyRing, ProxyToken, SigningKey, TokenFamily, ZoneClaims};
+use torii_kds::Checkpoint;
+use torii_kds::fencing::FenceState;
 use torii_mesh::ProxyId;
+use torii_reconcile::ReconcileStatus;
 use torii_resource::format::universal;
 use torii_resource::kinds::{Mesh, Secret};
 use torii_resource::meta::label;
 use torii_resource::{Kind, Resource, Stamp};
 use torii_runtime::{Shutdown, clock};
 use torii_store::{Change, Proposal, Store, StoreConfig};
-use torii_sync::Mark;
-use torii_sync::guard::GuardMemory;
 
-use crate::absences::Absences;
-use crate::admission::{Door, parse_resource};
-use crate::backends::Backends;
-use crate::ingress::ZoneOffer;
-use crate::keepers::departures::Departures;
-use crate::keepers::ingresses::IngressAnnouncements;
-use crate::local;
-use crate::proven::ProvenProxy;
-use crate::regen::Engine;
-use crate::rivals::Rivals;
-use crate::slots::Slots;
-use crate::vouchers::Vouchers;
+use crate::cross_zone::ingress::AdvertisedServices;
+use crate::engine::Engine;
+use crate::engine::snapshot_cache::SnapshotCache;
+use crate::health::endpoint_health::EndpointHealthTracker;
+use crate::proxies::admission::{ProxyAdmission, parse_resource};
+use crate::proxies::attestation::AttestationTokens;
+use crate::proxies::authn::AuthenticatedProxy;
+use crate::proxies::grace_period::DisconnectTracker;
+use crate::proxies::name_conflicts::NameConflicts;
+use crate::reconcilers::deregistration::DeregistrationReconciler;
+use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
+use crate::storage::replica;
 
 /// Keys are slow to make: one for all tests.
 static KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
@@ -46,8 +46,8 @@ const HOUR: Duration = Duration::from_secs(3600);
 /// The zone `east`.
 pub(crate) struct TestZone {
     pub(crate) store: Store,
-    pub(crate) door: Door,
-    pub(crate) backends: Backends,
+    pub(crate) door: ProxyAdmission,
+    pub(crate) backends: EndpointHealthTracker,
     stop: CancellationToken,
     _folder: tempfile::TempDir,
 }
@@ -59,45 +59,45 @@ impl TestZone {
         let store = Store::open(StoreConfig::single("east", folder.path()), None)
             .await
             .unwrap();
-        let slots = Slots::default();
-        let backends = Backends::default();
+        let slots = SnapshotCache::default();
+        let backends = EndpointHealthTracker::default();
         let (engine, handle) = Engine::new(
             "east",
             store.clone(),
             slots.clone(),
-            crate::certificates::ProxyCertificates::new(clock::now),
+            crate::pki::certificates::ProxyCertificates::new(clock::now),
             backends.clone(),
         );
         let stop = CancellationToken::new();
-        let offer = ZoneOffer::default();
+        let offer = AdvertisedServices::default();
         let engine = engine.with_offer(offer.clone());
         tokio::spawn(engine.run(stop.clone()));
         let keys = TokenKeys::of(&store);
         let mode = torii_resource::Mode::Zone("east".to_owned());
-        let about = torii_api::About::this_process("test");
-        let door = Door {
+        let about = torii_api::ServerInfo::this_process("test");
+        let door = ProxyAdmission {
             api: torii_api::Api::new(store.clone(), mode, keys.clone(), about),
             store: store.clone(),
             keys,
             slots,
             engine: handle,
-            reports: Reports::new(),
+            reports: ProxyStatusTable::new(),
             grace: Duration::ZERO,
             patience: Duration::from_millis(50),
             by_name: true,
             shutdown: Shutdown::new(),
-            absences: Absences::default(),
+            absences: DisconnectTracker::default(),
             offer: offer.clone(),
-            vouchers: Vouchers::default(),
-            rivals: Rivals::default(),
+            vouchers: AttestationTokens::default(),
+            rivals: NameConflicts::default(),
         };
-        let departures = Departures {
+        let departures = DeregistrationReconciler {
             absences: door.absences.clone(),
             slots: door.slots.clone(),
             reports: door.reports.clone(),
             engine: door.engine.clone(),
         };
-        let ingresses = IngressAnnouncements {
+        let ingresses = ZoneIngressReconciler {
             offer: offer.clone(),
             slots: door.slots.clone(),
             zone: "east".to_owned(),
@@ -105,11 +105,17 @@ impl TestZone {
         };
         let kept = store.clone();
         tokio::spawn(async move {
-            torii_keep::run(kept, ingresses, Board::default(), offer.news()).await;
+            torii_reconcile::run(kept, ingresses, ReconcileStatus::default(), offer.news()).await;
         });
         let (kept, absences) = (store.clone(), door.absences.clone());
         tokio::spawn(async move {
-            torii_keep::run(kept, departures, Board::default(), absences.news()).await;
+            torii_reconcile::run(
+                kept,
+                departures,
+                ReconcileStatus::default(),
+                absences.news(),
+            )
+            .await;
         });
         Self {
             store,
@@ -125,10 +131,10 @@ impl TestZone {
         let zone = Self::new().await;
         let mut mesh = Resource::new::<Mesh>("", "default", &<Mesh as Kind>::Spec::default());
         mesh.labels.insert(label::ORIGIN, "global");
-        let family = Family::Dataplane {
+        let family = TokenFamily::Dataplane {
             mesh: "default".to_owned(),
         };
-        let keys = [family, Family::Zone]
+        let keys = [family, TokenFamily::Zone]
             .map(|family| create_secret(family.signing_key(1), &KEY.to_pem().unwrap()));
         let changes = [create(mesh)].into_iter().chain(keys).collect();
         zone.commit(changes, Some("cluster/1/5")).await;
@@ -137,13 +143,13 @@ impl TestZone {
 
     /// Commits changes, with the mark of the global that they bring the zone to.
     pub(crate) async fn commit(&self, changes: Vec<Change>, mark: Option<&str>) {
-        let memory = mark.map(|mark| GuardMemory {
-            mark: Some(mark.parse::<Mark>().unwrap()),
+        let memory = mark.map(|mark| FenceState {
+            mark: Some(mark.parse::<Checkpoint>().unwrap()),
             accepted_once: false,
         });
         let marks = memory.map(|memory| {
             let bytes = Bytes::from(memory.to_bytes());
-            (local::MEMORY.to_owned(), Some(bytes))
+            (replica::MEMORY.to_owned(), Some(bytes))
         });
         let proposal = Proposal {
             changes,
@@ -283,8 +289,8 @@ pub(crate) fn expired(name: &str) -> String {
 }
 
 /// A proxy with a token of its own and the Dataplane of [`gateway`], proven as any other.
-pub(crate) fn proven(name: &str, token: &str) -> ProvenProxy {
-    let family = Family::Dataplane {
+pub(crate) fn proven(name: &str, token: &str) -> AuthenticatedProxy {
+    let family = TokenFamily::Dataplane {
         mesh: "default".to_owned(),
     };
     let spec = torii_proto::kuma::system::v1alpha1::Secret {
@@ -294,7 +300,7 @@ pub(crate) fn proven(name: &str, token: &str) -> ProvenProxy {
     let ring = KeyRing::from_resources([&key]);
     let token = ProxyToken::verify(token, "east", &ring, clock::now()).unwrap();
     let dataplane = parse_resource(&gateway(name, "edge"), &id(name)).unwrap();
-    ProvenProxy::prove(&token, &id(name), &dataplane.spec, &dataplane.labels).unwrap()
+    AuthenticatedProxy::prove(&token, &id(name), &dataplane.spec, &dataplane.labels).unwrap()
 }
 
 fn signed<C: Claims>(claims: &C) -> String {

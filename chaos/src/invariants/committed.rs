@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use torii_store::simulated::EntryMark;
+use torii_store::sim::simulated::EntrySummary;
 
 use crate::invariants::{Invariant, NodeView, running};
 
 /// The committed log.
 #[derive(Debug, Default)]
 pub struct CommittedLog {
-    entries: BTreeMap<u64, EntryMark>,
+    entries: BTreeMap<u64, EntrySummary>,
 }
 
 impl Invariant for CommittedLog {
@@ -45,7 +45,7 @@ impl Invariant for CommittedLog {
                 ));
             }
         }
-        let mut before: Option<&EntryMark> = None;
+        let mut before: Option<&EntrySummary> = None;
         for entry in self.entries.values() {
             if let Some(before) = before
                 && (before.at.term, before.at.leader) > (entry.at.term, entry.at.leader)

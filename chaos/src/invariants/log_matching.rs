@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use torii_store::simulated::{EntryMark, LogPosition};
+use torii_store::sim::simulated::{EntrySummary, LogPosition};
 
 use crate::invariants::{Invariant, NodeView};
 
@@ -14,8 +14,8 @@ pub struct LogMatching {
 }
 
 impl LogMatching {
-    fn log(&mut self, node: u64, entries: &[EntryMark]) -> Result<(), String> {
-        let mut before: Option<&EntryMark> = None;
+    fn log(&mut self, node: u64, entries: &[EntrySummary]) -> Result<(), String> {
+        let mut before: Option<&EntrySummary> = None;
         for entry in entries {
             let place = before.map(|before| before.at);
             if let Some(before) = before

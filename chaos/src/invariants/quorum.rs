@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use torii_store::simulated::LogPosition;
+use torii_store::sim::simulated::LogPosition;
 
 use crate::invariants::{Invariant, NodeView, running};
 

@@ -4,33 +4,33 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use torii_resource::Revision;
-use torii_store::{Batch, FeedEvent, View};
+use torii_store::{Batch, StoreEvent, View};
 
 /// Keys that a batch changes, with their values after it; `None`: deleted.
-pub type Contents = Vec<(String, Option<String>)>;
+pub type BatchContents = Vec<(String, Option<String>)>;
 
 /// All batches that any watcher saw. A clone is another handle.
 #[derive(Clone, Debug, Default)]
-pub struct Batches(Arc<Mutex<Shared>>);
+pub struct ObservedBatches(Arc<Mutex<Shared>>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    batches: BTreeMap<Revision, Contents>,
+    batches: BTreeMap<Revision, BatchContents>,
     broken: Option<String>,
     snapshots: u64,
 }
 
 /// Copy of the store that one watcher keeps.
 #[derive(Clone, Debug, Default)]
-pub struct Follower {
+pub struct WatcherReplica {
     /// Revision that it has got to.
     pub seen: Revision,
     state: BTreeMap<String, String>,
 }
 
-impl Batches {
+impl ObservedBatches {
     /// Returns the changes of a revision, if a watcher saw it.
-    pub fn get(&self, revision: Revision) -> Option<Contents> {
+    pub fn get(&self, revision: Revision) -> Option<BatchContents> {
         self.shared().batches.get(&revision).cloned()
     }
 
@@ -46,11 +46,11 @@ impl Batches {
     }
 
     /// Takes a watcher's next event.
-    pub fn take(&self, who: &str, follower: &mut Follower, event: &FeedEvent) {
+    pub fn take(&self, who: &str, follower: &mut WatcherReplica, event: &StoreEvent) {
         let mut shared = self.shared();
         let result = match event {
-            FeedEvent::Batch(batch) => shared.batch(who, follower, batch),
-            FeedEvent::Snapshot(view) => {
+            StoreEvent::Batch(batch) => shared.batch(who, follower, batch),
+            StoreEvent::Snapshot(view) => {
                 shared.snapshots += 1;
                 snapshot(who, follower, view)
             }
@@ -61,7 +61,7 @@ impl Batches {
     }
 
     /// Compares a watcher's copy with a view of the same revision.
-    pub fn compare(&self, who: &str, follower: &Follower, view: &View) {
+    pub fn compare(&self, who: &str, follower: &WatcherReplica, view: &View) {
         let expected = contents(view);
         if follower.seen == view.revision() && follower.state != expected {
             self.shared().broken.get_or_insert_with(|| {
@@ -79,14 +79,19 @@ impl Batches {
 }
 
 impl Shared {
-    fn batch(&mut self, who: &str, follower: &mut Follower, batch: &Batch) -> Result<(), String> {
+    fn batch(
+        &mut self,
+        who: &str,
+        follower: &mut WatcherReplica,
+        batch: &Batch,
+    ) -> Result<(), String> {
         if batch.revision != follower.seen.next() {
             return Err(format!(
                 "the watcher of {who} got revision {} after {}",
                 batch.revision, follower.seen
             ));
         }
-        let changes: Contents = batch
+        let changes: BatchContents = batch
             .changes
             .iter()
             .map(|change| {
@@ -118,7 +123,7 @@ impl Shared {
     }
 }
 
-fn snapshot(who: &str, follower: &mut Follower, view: &View) -> Result<(), String> {
+fn snapshot(who: &str, follower: &mut WatcherReplica, view: &View) -> Result<(), String> {
     if view.revision() <= follower.seen {
         return Err(format!(
             "the watcher of {who} got a snapshot of revision {} after {}",

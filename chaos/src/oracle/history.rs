@@ -7,7 +7,7 @@ use torii_resource::Revision;
 
 /// Operation that a client asks for on one key. Every value is written once, by one client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ClientAction {
+pub enum ClientOp {
     /// Write, whatever is there.
     Put(String),
     /// Write if the key holds that (`None`: if it is absent).
@@ -25,7 +25,7 @@ pub enum ClientAction {
 
 /// Answer to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ClientAnswer {
+pub enum ClientResult {
     /// Success of a write.
     Done,
     /// The key holds this. Of a removal: it held nothing.
@@ -44,13 +44,13 @@ pub struct Operation {
     /// The key.
     pub key: String,
     /// The question.
-    pub action: ClientAction,
+    pub action: ClientOp,
     /// Moment of the question, in events.
     pub start: u64,
     /// Moment of the answer; `None`: the outcome is not known.
     pub end: Option<u64>,
     /// The answer.
-    pub seen: ClientAnswer,
+    pub seen: ClientResult,
 }
 
 /// An acknowledged write, with the revision that the store gave it.
@@ -95,14 +95,14 @@ pub struct Recorder(Arc<Mutex<History>>);
 
 /// Some questions that were asked together.
 #[derive(Debug)]
-pub struct Asked {
+pub struct InFlightOps {
     start: u64,
     numbers: Vec<usize>,
 }
 
 impl Recorder {
     /// Notes that these questions are asked now, as one.
-    pub fn ask(&self, questions: impl IntoIterator<Item = (String, ClientAction)>) -> Asked {
+    pub fn ask(&self, questions: impl IntoIterator<Item = (String, ClientOp)>) -> InFlightOps {
         let mut history = self.history();
         let start = history.tick();
         let first = history.operations.len();
@@ -111,20 +111,20 @@ impl Recorder {
             action,
             start,
             end: None,
-            seen: ClientAnswer::Unknown,
+            seen: ClientResult::Unknown,
         });
         history.operations.extend(operations);
         let numbers = (first..history.operations.len()).collect();
-        Asked { start, numbers }
+        InFlightOps { start, numbers }
     }
 
     /// Notes the answers, one a question.
-    pub fn tell(&self, asked: &Asked, seen: impl IntoIterator<Item = ClientAnswer>) {
+    pub fn tell(&self, asked: &InFlightOps, seen: impl IntoIterator<Item = ClientResult>) {
         let mut history = self.history();
         let end = history.tick();
         for (number, seen) in asked.numbers.iter().zip(seen) {
             if let Some(operation) = history.operations.get_mut(*number) {
-                operation.end = (seen != ClientAnswer::Unknown).then_some(end);
+                operation.end = (seen != ClientResult::Unknown).then_some(end);
                 operation.seen = seen;
             }
         }
@@ -133,7 +133,7 @@ impl Recorder {
     /// Notes that a write was acknowledged.
     pub fn acknowledge(
         &self,
-        asked: &Asked,
+        asked: &InFlightOps,
         revision: Revision,
         changes: Vec<(String, Option<String>)>,
     ) {
@@ -148,7 +148,7 @@ impl Recorder {
     }
 
     /// Notes which revision a read showed.
-    pub fn read(&self, asked: &Asked, revision: Revision) {
+    pub fn read(&self, asked: &InFlightOps, revision: Revision) {
         let mut history = self.history();
         let end = history.clock;
         history.reads.push(ReadAt {

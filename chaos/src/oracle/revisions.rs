@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use torii_resource::Revision;
 
-use crate::oracle::feed::Batches;
+use crate::oracle::feed::ObservedBatches;
 use crate::oracle::history::History;
 
 /// Checks numbers against times, and acknowledged writes against what the change feeds brought.
 ///
 /// # Errors
 /// What does not fit.
-pub fn check(history: &History, batches: &Batches) -> Result<(), String> {
+pub fn check(history: &History, batches: &ObservedBatches) -> Result<(), String> {
     order(history)?;
     contents(history, batches)
 }
@@ -62,7 +62,7 @@ fn order(history: &History) -> Result<(), String> {
 }
 
 /// Every acknowledged write is in the batch of its revision.
-fn contents(history: &History, batches: &Batches) -> Result<(), String> {
+fn contents(history: &History, batches: &ObservedBatches) -> Result<(), String> {
     for write in &history.acknowledged {
         let Some(batch) = batches.get(write.revision) else {
             // All watchers took a snapshot over it; the state at the end shows it.

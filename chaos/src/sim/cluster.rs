@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
-use torii_store::simulated::{Lever, LogPosition, MachineImage, NodeProbe, SimMachine};
+use torii_store::sim::simulated::{LogPosition, MachineImage, NodeProbe, RaftTrigger, SimMachine};
 use torii_store::{Member, Store, View};
 
 use crate::invariants::{DurableState, NodeView};
-use crate::oracle::feed::Batches;
+use crate::oracle::feed::ObservedBatches;
 use crate::oracle::history::Recorder;
-use crate::sim::network::{PORT, Weather};
-use crate::sim::process::{Common, Finished, NodeSeat, NodeTask, Order, process};
+use crate::sim::network::{PORT, PacketFaults};
+use crate::sim::process::{
+    DriverCommand, FinalState, NodeTask, SharedRunState, SimNodeHandle, process,
+};
 use crate::sim::trace::Trace;
 
 /// Start of simulated wall clocks, in seconds of Unix time.
@@ -25,7 +27,7 @@ pub struct SimNode {
     /// Disks and clock of the node.
     pub machine: SimMachine,
     /// Process that runs on it.
-    pub seat: NodeSeat,
+    pub seat: SimNodeHandle,
     /// Whether its process runs.
     pub up: bool,
     /// Offset of its wall clock.
@@ -48,11 +50,11 @@ pub struct SimCluster {
     /// Nodes of the cluster, spare ones too.
     pub nodes: Vec<SimNode>,
     /// Loss and doubling of datagrams.
-    pub weather: Weather,
+    pub weather: PacketFaults,
     /// Record of what clients did.
     pub recorder: Recorder,
     /// Batches that watchers saw.
-    pub batches: Batches,
+    pub batches: ObservedBatches,
     /// Trace of the run.
     pub trace: Trace,
     /// Ids of the nodes that should vote.
@@ -82,7 +84,7 @@ impl SimCluster {
         trace: Trace,
         beside: Option<NodeTask>,
     ) -> Self {
-        torii_store::simulated::seed(seed);
+        torii_store::sim::simulated::seed(seed);
         let mut sim = turmoil::Builder::new()
             .rng_seed(seed)
             .epoch(std::time::UNIX_EPOCH + Duration::from_secs(BEGIN.unsigned_abs()))
@@ -99,21 +101,21 @@ impl SimCluster {
             .collect();
         let members: Vec<Member> = everybody.iter().take(count).cloned().collect();
         let voters: BTreeSet<u64> = members.iter().map(|member| member.id).collect();
-        let common = Common {
+        let common = SharedRunState {
             seed,
             members,
             clients,
             beside,
-            weather: Weather::new(seed ^ 0x57ea),
+            weather: PacketFaults::new(seed ^ 0x57ea),
             recorder: Recorder::default(),
-            batches: Batches::default(),
+            batches: ObservedBatches::default(),
             trace: trace.clone(),
         };
         let nodes: Vec<SimNode> = (1_u64..)
             .zip(everybody)
             .map(|(number, member)| SimNode {
                 machine: SimMachine::new(seed.wrapping_mul(31).wrapping_add(number)),
-                seat: NodeSeat::new(member.name.clone()),
+                seat: SimNodeHandle::new(member.name.clone()),
                 member,
                 up: true,
                 clock_off: SignedDuration::ZERO,
@@ -305,9 +307,9 @@ impl SimCluster {
     }
 
     /// Has a node's Raft do something now.
-    pub fn pull(&self, number: usize, lever: Lever) {
+    pub fn pull(&self, number: usize, lever: RaftTrigger) {
         if let Some(node) = self.nodes.get(number) {
-            node.seat.order(Order::Pull(lever));
+            node.seat.order(DriverCommand::Pull(lever));
         }
     }
 
@@ -318,7 +320,7 @@ impl SimCluster {
         };
         for node in &self.nodes {
             if node.probe().is_some_and(|probe| probe.leads) {
-                node.seat.order(Order::HandOver(heir.member.id));
+                node.seat.order(DriverCommand::HandOver(heir.member.id));
             }
         }
     }
@@ -337,7 +339,7 @@ impl SimCluster {
             };
             let wanted = Vec::from_iter(self.voters.iter().copied());
             if probe.voters != [wanted] {
-                node.seat.order(Order::Change(members.clone()));
+                node.seat.order(DriverCommand::Change(members.clone()));
             }
         }
     }
@@ -399,7 +401,7 @@ impl SimCluster {
     }
 
     /// Returns the final state of each node, once all have told theirs.
-    pub fn finished(&self) -> Option<Vec<Finished>> {
+    pub fn finished(&self) -> Option<Vec<FinalState>> {
         let finished = self
             .nodes
             .iter()

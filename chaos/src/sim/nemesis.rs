@@ -9,7 +9,7 @@ use jiff::SignedDuration;
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
-use torii_store::simulated::{Lever, MachineImage, SimMachine};
+use torii_store::sim::simulated::{MachineImage, RaftTrigger, SimMachine};
 
 use crate::sim::cluster::SimCluster;
 use crate::sim::run::MOST;
@@ -367,7 +367,7 @@ impl Nemesis {
             }
             Fault::Election => {
                 let number = self.node(cluster);
-                cluster.pull(number, Lever::Elect);
+                cluster.pull(number, RaftTrigger::Elect);
             }
             Fault::HandOver => {
                 let number = self.node(cluster);
@@ -375,7 +375,7 @@ impl Nemesis {
             }
             Fault::Snapshot => {
                 let number = self.node(cluster);
-                cluster.pull(number, Lever::Snapshot);
+                cluster.pull(number, RaftTrigger::Snapshot);
             }
             Fault::Churn => {
                 let ids: Vec<u64> = cluster.nodes.iter().map(|node| node.member.id).collect();
@@ -396,7 +396,7 @@ impl Nemesis {
                 let number = self.node(cluster);
                 let probe = cluster.nodes.get(number).and_then(|node| node.probe());
                 if let Some(snapshot) = probe.and_then(|probe| probe.snapshot) {
-                    cluster.pull(number, Lever::Purge(snapshot.index));
+                    cluster.pull(number, RaftTrigger::Purge(snapshot.index));
                 }
             }
         }

@@ -1,5 +1,5 @@
 //! The way between nodes: each question and each answer is one datagram of turmoil's network, which delays, reorders,
-//! holds and cuts; the [`Weather`] loses and doubles some.
+//! holds and cuts; the [`PacketFaults`] loses and doubles some.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::sync::{mpsc, oneshot};
-use torii_store::{CallError, CallFuture, Member, Messages, PeerCall, Store};
+use torii_store::{CallFuture, Member, Messages, PeerRpc, RpcError, Store};
 use turmoil::net::UdpSocket;
 
 /// Port that every node listens on.
@@ -18,7 +18,7 @@ const LARGEST: usize = 1 << 20;
 
 /// Loss and doubling of datagrams, beyond turmoil's own faults. A clone is another handle.
 #[derive(Clone, Debug)]
-pub struct Weather(Arc<Mutex<Sky>>);
+pub struct PacketFaults(Arc<Mutex<Sky>>);
 
 #[derive(Debug)]
 struct Sky {
@@ -29,7 +29,7 @@ struct Sky {
     doubled: u64,
 }
 
-impl Weather {
+impl PacketFaults {
     /// Fair weather.
     pub fn new(seed: u64) -> Self {
         Self(Arc::new(Mutex::new(Sky {
@@ -75,48 +75,51 @@ impl Weather {
 }
 
 /// Sender of the answer to a question.
-type Waiting = oneshot::Sender<Result<Vec<u8>, CallError>>;
+type Waiting = oneshot::Sender<Result<Vec<u8>, RpcError>>;
 
 /// A question on its way out.
 struct Question {
     to: String,
     target: u64,
-    call: PeerCall,
+    call: PeerRpc,
     answer: Waiting,
 }
 
 /// Letter box of one node, for its calls to others.
 #[derive(Debug)]
-pub struct Post {
+pub struct Mailbox {
     questions: mpsc::UnboundedSender<Question>,
 }
 
 /// Carrier of the letters; to be run beside the store.
-pub struct Carrier {
+pub struct MessageDispatcher {
     questions: mpsc::UnboundedReceiver<Question>,
     socket: UdpSocket,
-    weather: Weather,
+    weather: PacketFaults,
     /// Number of the next question.
     next: u64,
 }
 
-impl std::fmt::Debug for Carrier {
+impl std::fmt::Debug for MessageDispatcher {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Carrier").finish_non_exhaustive()
     }
 }
 
-impl Post {
+impl Mailbox {
     /// A letter box on the present host, and its carrier. No two lives of a node may have the same number: an answer
     /// to the former must not be taken for one to the latter.
     ///
     /// # Errors
     /// When the port is taken.
-    pub async fn open(weather: Weather, life: u32) -> std::io::Result<(Self, Carrier)> {
+    pub async fn open(
+        weather: PacketFaults,
+        life: u32,
+    ) -> std::io::Result<(Self, MessageDispatcher)> {
         let (sender, questions) = mpsc::unbounded_channel();
         let socket = UdpSocket::bind(("0.0.0.0", PORT)).await?;
         let post = Self { questions: sender };
-        let carrier = Carrier {
+        let carrier = MessageDispatcher {
             questions,
             socket,
             weather,
@@ -126,8 +129,8 @@ impl Post {
     }
 }
 
-impl Messages for Post {
-    fn call(&self, peer: &Member, call: PeerCall) -> CallFuture {
+impl Messages for Mailbox {
+    fn call(&self, peer: &Member, call: PeerRpc) -> CallFuture {
         let (sender, answer) = oneshot::channel();
         let name = peer.name.clone();
         let question = Question {
@@ -138,7 +141,7 @@ impl Messages for Post {
         };
         let sent = self.questions.send(question).is_ok();
         Box::pin(async move {
-            let lost = |reason: &str| CallError::Lost {
+            let lost = |reason: &str| RpcError::Lost {
                 peer: name,
                 reason: reason.into(),
             };
@@ -150,7 +153,7 @@ impl Messages for Post {
     }
 }
 
-impl Carrier {
+impl MessageDispatcher {
     /// Carries letters until the node ends. Questions of others go to the store.
     pub async fn run(mut self, store: Store) {
         let mut waiting: BTreeMap<u64, (String, Waiting)> = BTreeMap::new();
@@ -163,7 +166,7 @@ impl Carrier {
                     let Some(Question { to, target, call, answer }) = question else { return };
                     waiting.retain(|_, (_, answer)| !answer.is_closed());
                     // Twice the same write would be two writes: nothing between real nodes doubles one.
-                    let copies = self.weather.copies(!matches!(call, PeerCall::Forward(_)));
+                    let copies = self.weather.copies(!matches!(call, PeerRpc::Forward(_)));
                     let mut contents = target.to_be_bytes().to_vec();
                     contents.extend_from_slice(&call.to_bytes());
                     let letter = letter(b'?', self.next, &contents);
@@ -195,7 +198,7 @@ impl Carrier {
                             Ok(contents.to_vec())
                         } else {
                             let reason = String::from_utf8_lossy(contents).into_owned();
-                            Err(CallError::Refused { peer, reason })
+                            Err(RpcError::Refused { peer, reason })
                         });
                     }
                 }
@@ -218,9 +221,9 @@ fn letter(kind: u8, number: u64, contents: &[u8]) -> Vec<u8> {
     letter
 }
 
-fn question(contents: &[u8]) -> Option<(u64, PeerCall)> {
+fn question(contents: &[u8]) -> Option<(u64, PeerRpc)> {
     let (target, call) = contents.split_first_chunk::<8>()?;
-    Some((u64::from_be_bytes(*target), PeerCall::from_bytes(call)?))
+    Some((u64::from_be_bytes(*target), PeerRpc::from_bytes(call)?))
 }
 
 fn open(letter: Option<&[u8]>) -> Option<(u8, u64, &[u8])> {

@@ -6,19 +6,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
-use torii_store::simulated::{Lever, SimMachine};
-use torii_store::{Error, Member, OpenError, PeerTransport, Store, StoreConfig, StoreKeys, Timing};
+use torii_store::sim::simulated::{RaftTrigger, SimMachine};
+use torii_store::{
+    Error, Member, OpenError, PeerTransport, RaftTimeouts, Store, StoreConfig, StoreKeys,
+};
 
-use crate::oracle::feed::{Batches, Follower};
+use crate::oracle::feed::{ObservedBatches, WatcherReplica};
 use crate::oracle::history::Recorder;
-use crate::sim::network::{Post, Weather};
+use crate::sim::network::{Mailbox, PacketFaults};
 use crate::sim::trace::Trace;
 use crate::sim::workload::{self, SimClient};
 
 /// Command of the driver to a process.
 #[derive(Clone, Debug)]
-pub(super) enum Order {
-    Pull(Lever),
+pub(super) enum DriverCommand {
+    Pull(RaftTrigger),
     /// Make these nodes the voters, if it leads.
     Change(Vec<Member>),
     /// Have this node lead instead, if it leads.
@@ -27,10 +29,10 @@ pub(super) enum Order {
 
 /// State of the process in the turmoil host of a node, as far as others see it.
 #[derive(Debug, Default)]
-pub(super) struct Chair {
+pub(super) struct ProcessState {
     pub(super) store: Option<Store>,
     pub(super) life: u32,
-    pub(super) orders: Option<mpsc::UnboundedSender<Order>>,
+    pub(super) orders: Option<mpsc::UnboundedSender<DriverCommand>>,
     /// Identity of the node: one that has lost its disk comes back as another.
     pub(super) member: Option<Member>,
     /// Whether it waits to be added.
@@ -44,22 +46,22 @@ pub(super) struct Chair {
     pub(super) objection: Option<String>,
     pub(super) enough: bool,
     pub(super) finishing: bool,
-    pub(super) finished: Option<Finished>,
+    pub(super) finished: Option<FinalState>,
 }
 
 /// Final state of a node: its revision and all its keys.
-pub type Finished = (u64, std::collections::BTreeMap<String, String>);
+pub type FinalState = (u64, std::collections::BTreeMap<String, String>);
 
 /// A node's place in the run. A clone is another handle.
 #[derive(Clone, Debug)]
-pub struct NodeSeat {
+pub struct SimNodeHandle {
     /// Name of the node.
     pub name: String,
-    chair: Arc<Mutex<Chair>>,
-    follower: Arc<Mutex<Follower>>,
+    chair: Arc<Mutex<ProcessState>>,
+    follower: Arc<Mutex<WatcherReplica>>,
 }
 
-impl NodeSeat {
+impl SimNodeHandle {
     pub(super) fn new(name: String) -> Self {
         Self {
             name,
@@ -89,18 +91,18 @@ impl NodeSeat {
     }
 
     /// The node's watcher; it outlives the node's process, as a remote one would.
-    pub fn follower(&self) -> MutexGuard<'_, Follower> {
+    pub fn follower(&self) -> MutexGuard<'_, WatcherReplica> {
         self.follower.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn order(&self, order: Order) {
+    pub(super) fn order(&self, order: DriverCommand) {
         if let Some(orders) = &self.chair().orders {
             // A process that has just ended takes no orders.
             let _ = orders.send(order);
         }
     }
 
-    pub(super) fn chair(&self) -> MutexGuard<'_, Chair> {
+    pub(super) fn chair(&self) -> MutexGuard<'_, ProcessState> {
         self.chair.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -110,14 +112,14 @@ pub type NodeTask = fn(Store) -> Pin<Box<dyn Future<Output = ()>>>;
 
 /// Settings and records that all nodes of a run share.
 #[derive(Clone, Debug)]
-pub(super) struct Common {
+pub(super) struct SharedRunState {
     pub(super) seed: u64,
     pub(super) members: Vec<Member>,
     pub(super) clients: u32,
     pub(super) beside: Option<NodeTask>,
-    pub(super) weather: Weather,
+    pub(super) weather: PacketFaults,
     pub(super) recorder: Recorder,
-    pub(super) batches: Batches,
+    pub(super) batches: ObservedBatches,
     pub(super) trace: Trace,
 }
 
@@ -139,7 +141,7 @@ fn config(seed: u64, member: &Member, members: Vec<Member>) -> StoreConfig {
     config.snapshot_chunk = 300;
     config.patience = Duration::from_secs(2);
     config.compare_every = Duration::from_millis(700);
-    config.timing = Timing {
+    config.timing = RaftTimeouts {
         heartbeat: Duration::from_millis(50),
         election_min: Duration::from_millis(120),
         election_max: Duration::from_millis(240),
@@ -149,9 +151,9 @@ fn config(seed: u64, member: &Member, members: Vec<Member>) -> StoreConfig {
 
 /// The process of a node, from its start to its end.
 pub(super) async fn process(
-    common: Common,
+    common: SharedRunState,
     machine: SimMachine,
-    seat: NodeSeat,
+    seat: SimNodeHandle,
 ) -> turmoil::Result {
     let (life, member, join) = {
         let mut chair = seat.chair();
@@ -159,7 +161,7 @@ pub(super) async fn process(
         let member = chair.member.clone().ok_or("a node without a name")?;
         (chair.life, member, chair.join)
     };
-    let (post, carrier) = Post::open(common.weather.clone(), life).await?;
+    let (post, carrier) = Mailbox::open(common.weather.clone(), life).await?;
     let mut config = config(common.seed, &member, common.members.clone());
     config.join = join;
     let store = match Store::open_simulated(config, PeerTransport::messages(post), &machine).await {
@@ -214,11 +216,11 @@ pub(super) async fn process(
                 return Ok(());
             }
             order = ordered.recv() => match order {
-                Some(Order::Pull(lever)) => store.pull(lever).await,
-                Some(Order::Change(members)) => {
+                Some(DriverCommand::Pull(lever)) => store.pull(lever).await,
+                Some(DriverCommand::Change(members)) => {
                     tokio::task::spawn_local(change(store.clone(), members, common.trace.clone()));
                 }
-                Some(Order::HandOver(heir)) => {
+                Some(DriverCommand::HandOver(heir)) => {
                     let (store, trace) = (store.clone(), common.trace.clone());
                     tokio::task::spawn_local(async move {
                         let handed = store.hand_over(heir).await;
@@ -249,7 +251,7 @@ async fn change(store: Store, wanted: Vec<Member>, trace: Trace) {
 }
 
 /// At the end of the run: writes and reads until both succeed.
-async fn finisher(store: Store, seat: NodeSeat, recorder: Recorder) {
+async fn finisher(store: Store, seat: SimNodeHandle, recorder: Recorder) {
     loop {
         tokio::time::sleep(Duration::from_millis(20)).await;
         if !seat.chair().finishing {

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use crate::invariants::{self, BrokenInvariant};
-use crate::oracle::{linear, revisions};
+use crate::oracle::{linearizability, revisions};
 use crate::sim::cluster::SimCluster;
 use crate::sim::nemesis::{FAULTS, Fault, Nemesis};
 use crate::sim::trace::Trace;
@@ -78,7 +78,7 @@ pub struct RunOutcome {
     /// Writes with an unknown outcome.
     pub unknown: usize,
     /// Result of the linearizability checker.
-    pub linear: linear::Checked,
+    pub linear: linearizability::CheckResult,
     /// Revisions that watchers saw, and snapshots that they got.
     pub feed: (usize, u64),
     /// Hash of the trace, and its length.
@@ -99,7 +99,7 @@ pub fn run(plan: &RunPlan) -> RunOutcome {
         looks: 0,
         acknowledged: 0,
         unknown: 0,
-        linear: linear::Checked::default(),
+        linear: linearizability::CheckResult::default(),
         feed: (0, 0),
         trace: (0, 0),
         text: String::new(),
@@ -133,7 +133,7 @@ struct Running {
     rules: Vec<Box<dyn invariants::Invariant>>,
     sizes: BTreeSet<usize>,
     looks: u64,
-    linear: linear::Checked,
+    linear: linearizability::CheckResult,
 }
 
 fn broken(rule: &'static str) -> impl FnOnce(String) -> BrokenInvariant {
@@ -151,7 +151,7 @@ impl Running {
             rules: invariants::all(),
             sizes: BTreeSet::new(),
             looks: 0,
-            linear: linear::Checked::default(),
+            linear: linearizability::CheckResult::default(),
         }
     }
 
@@ -252,8 +252,8 @@ impl Running {
         let history = self.cluster.recorder.history().clone();
         revisions::check(&history, &self.cluster.batches)
             .map_err(broken("revisions follow the order of events"))?;
-        self.linear =
-            linear::check(&history.operations).map_err(broken("operations are linearizable"))?;
+        self.linear = linearizability::check(&history.operations)
+            .map_err(broken("operations are linearizable"))?;
         Ok(())
     }
 

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use torii_resource::{ResourceKey, Revision};
-use torii_store::{Change, Committed, Error, Expect, Once, Op, Proposal, Store};
+use torii_store::{Change, Committed, Error, IdempotencyKey, KeyPrecondition, Op, Proposal, Store};
 
-use crate::oracle::feed::{Batches, contents};
-use crate::oracle::history::{ClientAction, ClientAnswer, Recorder};
-use crate::sim::process::NodeSeat;
+use crate::oracle::feed::{ObservedBatches, contents};
+use crate::oracle::history::{ClientOp, ClientResult, Recorder};
+use crate::sim::process::SimNodeHandle;
 use crate::sim::trace::Trace;
 
 /// Keys that clients fight over.
@@ -24,7 +24,7 @@ pub fn key(name: &str) -> ResourceKey {
 }
 
 /// A change that writes a value.
-pub fn put(name: &str, value: &str, expect: Expect) -> Change {
+pub fn put(name: &str, value: &str, expect: KeyPrecondition) -> Change {
     Change {
         key: key(name),
         expect,
@@ -44,7 +44,7 @@ pub struct SimClient {
     /// Record of what it asks and sees.
     pub recorder: Recorder,
     /// Place of its node in the run, where it reports a violation that it sees itself.
-    pub seat: NodeSeat,
+    pub seat: SimNodeHandle,
     /// The run's trace.
     pub trace: Trace,
     random: SmallRng,
@@ -57,7 +57,13 @@ pub struct SimClient {
 
 impl SimClient {
     /// A client whose choices follow from a seed.
-    pub fn new(name: String, seed: u64, recorder: Recorder, seat: NodeSeat, trace: Trace) -> Self {
+    pub fn new(
+        name: String,
+        seed: u64,
+        recorder: Recorder,
+        seat: SimNodeHandle,
+        trace: Trace,
+    ) -> Self {
         Self {
             name,
             recorder,
@@ -97,7 +103,7 @@ impl SimClient {
 
     async fn read(&mut self, store: &Store) {
         let key = self.key();
-        let asked = self.recorder.ask([(key.clone(), ClientAction::Read)]);
+        let asked = self.recorder.ask([(key.clone(), ClientOp::Read)]);
         match store.linearizable().await {
             Ok(view) => {
                 let resource = view.get(&self::key(&key));
@@ -110,22 +116,22 @@ impl SimClient {
                     view.revision()
                 ));
                 self.recorder
-                    .tell(&asked, [ClientAnswer::Value(value.clone())]);
+                    .tell(&asked, [ClientResult::Value(value.clone())]);
                 self.recorder.read(&asked, view.revision());
                 self.known.insert(key, (value, modified));
                 self.newest = self.newest.max(view.revision());
             }
             Err(error) => {
                 self.note(format_args!("cannot read {key}: {error}"));
-                self.recorder.tell(&asked, [ClientAnswer::Nothing]);
+                self.recorder.tell(&asked, [ClientResult::Nothing]);
             }
         }
     }
 
     async fn put(&mut self, store: &Store) {
         let (key, value) = (self.key(), self.value());
-        let change = put(&key, &value, Expect::Any);
-        self.write(store, vec![change], vec![(key, ClientAction::Put(value))])
+        let change = put(&key, &value, KeyPrecondition::Any);
+        self.write(store, vec![change], vec![(key, ClientOp::Put(value))])
             .await;
     }
 
@@ -133,10 +139,10 @@ impl SimClient {
         let key = self.key();
         let change = Change {
             key: self::key(&key),
-            expect: Expect::Any,
+            expect: KeyPrecondition::Any,
             op: Op::Delete,
         };
-        self.write(store, vec![change], vec![(key, ClientAction::Delete)])
+        self.write(store, vec![change], vec![(key, ClientOp::Delete)])
             .await;
     }
 
@@ -144,14 +150,14 @@ impl SimClient {
         let (key, value) = (self.key(), self.value());
         let (expected, modified) = self.known.get(&key).cloned().unwrap_or_default();
         let expect = match expected {
-            Some(_) => Expect::Modified(modified),
-            None => Expect::Absent,
+            Some(_) => KeyPrecondition::Modified(modified),
+            None => KeyPrecondition::Absent,
         };
         let change = put(&key, &value, expect);
         self.write(
             store,
             vec![change],
-            vec![(key, ClientAction::Swap { expected, value })],
+            vec![(key, ClientOp::Swap { expected, value })],
         )
         .await;
     }
@@ -161,8 +167,8 @@ impl SimClient {
         for number in 0..KEYS {
             if self.random.random_bool(0.5) {
                 let (key, value) = (format!("k{number}"), self.value());
-                changes.push(put(&key, &value, Expect::Any));
-                actions.push((key, ClientAction::Put(value)));
+                changes.push(put(&key, &value, KeyPrecondition::Any));
+                actions.push((key, ClientOp::Put(value)));
             }
         }
         if !changes.is_empty() {
@@ -174,7 +180,7 @@ impl SimClient {
         &mut self,
         store: &Store,
         changes: Vec<Change>,
-        actions: Vec<(String, ClientAction)>,
+        actions: Vec<(String, ClientOp)>,
     ) {
         let asked = self.recorder.ask(actions.clone());
         let proposal = Proposal {
@@ -183,12 +189,12 @@ impl SimClient {
         };
         let result = self.propose(store, proposal).await;
         let seen = match &result {
-            Ok(_) => ClientAnswer::Done,
-            Err(Error::Conflict { .. }) => ClientAnswer::Conflict,
+            Ok(_) => ClientResult::Done,
+            Err(Error::Conflict { .. }) => ClientResult::Conflict,
             Err(
                 Error::Refused(_) | Error::Retry { .. } | Error::Stopped(_) | Error::Outdated(_),
-            ) => ClientAnswer::Nothing,
-            Err(Error::Unknown(_)) => ClientAnswer::Unknown,
+            ) => ClientResult::Nothing,
+            Err(Error::Unknown(_)) => ClientResult::Unknown,
         };
         self.note(format_args!("{actions:?}: {result:?}"));
         self.recorder.tell(&asked, vec![seen; actions.len()]);
@@ -197,10 +203,8 @@ impl SimClient {
                 let changes: Vec<_> = actions
                     .into_iter()
                     .map(|(key, action)| match action {
-                        ClientAction::Put(value) | ClientAction::Swap { value, .. } => {
-                            (key, Some(value))
-                        }
-                        ClientAction::Delete | ClientAction::Read => (key, None),
+                        ClientOp::Put(value) | ClientOp::Swap { value, .. } => (key, Some(value)),
+                        ClientOp::Delete | ClientOp::Read => (key, None),
                     })
                     .collect();
                 for (key, value) in &changes {
@@ -228,7 +232,7 @@ impl SimClient {
         self.written += 1;
         let key = format!("{}.{}", self.name, self.written);
         // The writer uses each key once: it says all about the request.
-        let once = Once::new(&key, &[])?;
+        let once = IdempotencyKey::new(&key, &[])?;
         let mut tries = 0;
         loop {
             tries += 1;
@@ -262,7 +266,7 @@ impl SimClient {
 }
 
 /// Follows the change feed of a node, across its lives.
-pub async fn watch(store: Store, seat: NodeSeat, batches: Batches) {
+pub async fn watch(store: Store, seat: SimNodeHandle, batches: ObservedBatches) {
     let mut watch = store.watch(seat.follower().seen);
     while let Some(event) = watch.next().await {
         let view = store.view();
@@ -285,20 +289,20 @@ pub async fn finish(
     name: &str,
     recorder: &Recorder,
 ) -> Result<(Revision, BTreeMap<String, String>), Error> {
-    let change = put(&format!("last-{name}"), name, Expect::Any);
+    let change = put(&format!("last-{name}"), name, KeyPrecondition::Any);
     let proposal = Proposal {
         changes: vec![change],
         ..Proposal::default()
     };
     store.propose(proposal).await?;
     let keys: Vec<String> = (0..KEYS).map(|number| format!("k{number}")).collect();
-    let asked = recorder.ask(keys.iter().map(|key| (key.clone(), ClientAction::Read)));
+    let asked = recorder.ask(keys.iter().map(|key| (key.clone(), ClientOp::Read)));
     let view = store.linearizable().await?;
     let contents = contents(&view);
     recorder.tell(
         &asked,
         keys.iter()
-            .map(|key| ClientAnswer::Value(contents.get(key).cloned())),
+            .map(|key| ClientResult::Value(contents.get(key).cloned())),
     );
     recorder.read(&asked, view.revision());
     Ok((view.revision(), contents))

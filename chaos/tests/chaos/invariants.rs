@@ -3,7 +3,7 @@
 use torii_chaos::invariants::committed::CommittedLog;
 use torii_chaos::invariants::{DurableState, Invariant, NodeView, all, check};
 use torii_store::Digest;
-use torii_store::simulated::{EntryMark, LogPosition, NodeProbe};
+use torii_store::sim::simulated::{EntrySummary, LogPosition, NodeProbe};
 
 fn at(term: u64, index: u64) -> LogPosition {
     LogPosition {
@@ -14,23 +14,23 @@ fn at(term: u64, index: u64) -> LogPosition {
 }
 
 /// The first entry makes nodes 1, 2 and 3 the voters.
-fn entry(term: u64, index: u64) -> EntryMark {
-    EntryMark {
+fn entry(term: u64, index: u64) -> EntrySummary {
+    EntrySummary {
         at: at(term, index),
         digest: 7,
         voters: (index == 0).then(|| vec![vec![1, 2, 3]]),
     }
 }
 
-fn membership(term: u64, index: u64, voters: &[&[u64]]) -> EntryMark {
-    EntryMark {
+fn membership(term: u64, index: u64, voters: &[&[u64]]) -> EntrySummary {
+    EntrySummary {
         voters: Some(voters.iter().map(|set| set.to_vec()).collect()),
         ..entry(term, index)
     }
 }
 
 /// A node in term 2, whose log is durable, and committed up to an index.
-fn node(number: u64, entries: &[EntryMark], committed: Option<LogPosition>) -> NodeView {
+fn node(number: u64, entries: &[EntrySummary], committed: Option<LogPosition>) -> NodeView {
     NodeView {
         node: number,
         life: 1,
@@ -80,7 +80,7 @@ fn broken(moments: &[Vec<NodeView>]) -> Option<&'static str> {
         .map(|violation| violation.rule)
 }
 
-fn good() -> [EntryMark; 3] {
+fn good() -> [EntrySummary; 3] {
     [entry(1, 0), entry(1, 1), entry(2, 2)]
 }
 
@@ -136,7 +136,7 @@ fn a_commit_that_only_memory_holds_is_found() {
 }
 
 /// Nodes 1 to 5 vote, then, once node 1 has the last entry, only 1, 2 and 3. What the nodes tell of their voters is older.
-fn fewer_voters(last: EntryMark, committed: LogPosition) -> Vec<NodeView> {
+fn fewer_voters(last: EntrySummary, committed: LogPosition) -> Vec<NodeView> {
     let log = [
         membership(1, 0, &[&[1, 2, 3, 4, 5]]),
         membership(2, 1, &[&[1, 2, 3, 4, 5], &[1, 2, 3]]),

@@ -8,9 +8,9 @@ use jiff::Timestamp;
 use tokio::sync::Notify;
 use torii_chaos::sim::cluster::{SimCluster, SimNode};
 use torii_chaos::sim::trace::Trace;
-use torii_keep::{Board, Keeper, Wish};
+use torii_reconcile::{ReconcilePlan, ReconcileStatus, Reconciler};
 use torii_resource::ResourceKey;
-use torii_store::{Change, Changed, Expect, Op, Proposal, Store, View};
+use torii_store::{Change, KeyPrecondition, Op, Proposal, ResourceChange, Store, View};
 
 /// Number of resources that the keeper wants.
 const WANTED: usize = 12;
@@ -18,30 +18,30 @@ const WANTED: usize = 12;
 /// Wants some resources, one after another: each is a revision of its own, so that there is a half way.
 struct Row;
 
-impl Keeper for Row {
+impl Reconciler for Row {
     const NAME: &'static str = "row";
 
-    fn concerns(&self, _changed: &Changed) -> bool {
+    fn concerns(&self, _changed: &ResourceChange) -> bool {
         true
     }
 
-    fn wish(&self, view: &View, _now: Timestamp) -> Wish {
+    fn wish(&self, view: &View, _now: Timestamp) -> ReconcilePlan {
         let missing = (0..WANTED).map(key).find(|key| view.get(key).is_none());
         let change = missing.map(|key| Change {
             key,
-            expect: Expect::Absent,
+            expect: KeyPrecondition::Absent,
             op: Op::Put {
                 labels: [].into(),
                 spec: Bytes::from_static(b"x"),
                 created: None,
             },
         });
-        Wish {
+        ReconcilePlan {
             proposal: Proposal {
                 changes: Vec::from_iter(change),
                 ..Proposal::default()
             },
-            ..Wish::default()
+            ..ReconcilePlan::default()
         }
     }
 }
@@ -52,7 +52,7 @@ fn key(number: usize) -> ResourceKey {
 
 fn keep(store: Store) -> Pin<Box<dyn Future<Output = ()>>> {
     Box::pin(async move {
-        torii_keep::run(store, Row, Board::default(), &Notify::new()).await;
+        torii_reconcile::run(store, Row, ReconcileStatus::default(), &Notify::new()).await;
     })
 }
 

@@ -2,7 +2,7 @@
 
 use torii_chaos::sim::nemesis::Fault;
 use torii_chaos::sim::{RunPlan, run};
-use torii_store::mutants::{Mutant, put};
+use torii_store::sim::mutants::{Mutant, put};
 
 /// Seeds that a bug may take to be found.
 const SEEDS: u64 = 200;

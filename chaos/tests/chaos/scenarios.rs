@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use torii_chaos::sim::nemesis::Fault;
-use torii_chaos::sim::outage::{CUTS, after_restart, longest, moves};
+use torii_chaos::sim::partition::{CUTS, after_restart, longest, moves};
 use torii_chaos::sim::{RunPlan, run};
 
 fn holds(plan: &RunPlan) {

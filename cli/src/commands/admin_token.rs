@@ -4,14 +4,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use torii_api::machine;
+use torii_api::admin::admin_socket;
 use torii_global::config::GlobalFlags;
 use torii_zone::config::ZoneFlags;
 
-use crate::context::{ConnectionFlags, ContextFile, HiddenText};
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
-use crate::span::Span;
+use torii_client::context::{ConnectionFlags, ContextFile, RedactedString};
+use torii_runtime::duration::DurationArg;
 
 const OF_GLOBAL: &str = "\
 Works on the machine of a running node, for root and for the user that the node runs as, also when every token and every
@@ -31,7 +31,7 @@ Example:
 /// Make a new token of the admin on the node's own machine
 #[derive(Args, Debug)]
 #[command(after_help = OF_GLOBAL)]
-pub(super) struct OfGlobal {
+pub(super) struct GlobalAdminToken {
     /// Folder of the node, as `torii global run` has it
     #[arg(long, env = "TORII_GLOBAL_DIR", value_name = "FOLDER")]
     dir: Option<PathBuf>,
@@ -47,7 +47,7 @@ pub(super) struct OfGlobal {
 /// Make a new token of the admin on the zone's own machine
 #[derive(Args, Debug)]
 #[command(after_help = OF_ZONE)]
-pub(super) struct OfZone {
+pub(super) struct ZoneAdminToken {
     /// Name of the zone
     #[arg(long, env = "TORII_ZONE_NAME", value_name = "ZONE")]
     name: Option<String>,
@@ -64,7 +64,7 @@ pub(super) struct OfZone {
 struct Asked {
     /// How long it is good, e.g. 720h or 30d
     #[arg(long, value_name = "TIME", default_value = "720h")]
-    valid_for: Span,
+    valid_for: DurationArg,
 
     /// Put it into a context instead of printing it
     #[arg(long)]
@@ -79,7 +79,7 @@ struct Asked {
     context: Option<String>,
 }
 
-impl OfGlobal {
+impl GlobalAdminToken {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let flags = GlobalFlags {
             dir: self.dir,
@@ -92,7 +92,7 @@ impl OfGlobal {
     }
 }
 
-impl OfZone {
+impl ZoneAdminToken {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let flags = ZoneFlags {
             name: self.name,
@@ -107,7 +107,7 @@ impl OfZone {
 
 impl Asked {
     async fn at(self, folder: &Path, terminal: Terminal) -> Result<Exit, Failure> {
-        let answer = machine::ask(folder, &self.valid_for.to_go()).await;
+        let answer = admin_socket::ask(folder, &self.valid_for.to_go()).await;
         let answer = answer.map_err(|error| unasked(folder, &error))?;
         if !answer.error.is_empty() {
             return Err(Failure::Other(answer.error));
@@ -123,7 +123,7 @@ impl Asked {
             config_file: self.config_file,
             ..ConnectionFlags::default()
         };
-        let token = HiddenText::new(&answer.token);
+        let token = RedactedString::new(&answer.token);
         let name = ContextFile::renew(&flags.path(), self.context.as_deref(), &token)?;
         error::note(
             &format!("context {name} has a new token, for the admin"),

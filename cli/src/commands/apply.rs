@@ -2,17 +2,17 @@
 
 use clap::Args;
 use serde::Serialize;
-use torii_api::status::Receipt;
-use torii_resource::format::Purpose;
+use torii_api_types::status::PropagationStatus;
+use torii_resource::format::ParseMode;
 
-use crate::client::BatchAnswer;
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
-use crate::span::Span;
+use torii_client::BatchResponse;
+use torii_client::context::ConnectionFlags;
+use torii_runtime::duration::DurationArg;
 
-use super::sources::{Files, Sources};
-use super::wait::{Aim, Before, EXIT_CODES};
+use super::manifests::{ManifestArgs, Manifests};
+use super::wait::{Baseline, EXIT_CODES, WaitGoal};
 use super::{connect, diff, wait};
 
 const EXAMPLES: &str = "\
@@ -31,7 +31,7 @@ before are listed as unknown and not waited for, and so are Kuma zones, which do
 #[command(after_help = format!("{EXAMPLES}\n\n{EXIT_CODES}"))]
 pub(crate) struct Apply {
     #[command(flatten)]
-    files: Files,
+    files: ManifestArgs,
 
     /// Check everything and say what would be done, but do nothing
     #[arg(long, conflicts_with = "wait")]
@@ -39,7 +39,7 @@ pub(crate) struct Apply {
 
     /// Return when every gateway serves the change, or after this time
     #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "30s")]
-    pub(crate) wait: Option<Span>,
+    pub(crate) wait: Option<DurationArg>,
 
     /// How to print the answer
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
@@ -52,18 +52,18 @@ pub(crate) struct Apply {
 #[derive(Serialize)]
 struct AppliedAnswer<'a> {
     #[serde(flatten)]
-    applied: &'a BatchAnswer,
+    applied: &'a BatchResponse,
     #[serde(skip_serializing_if = "Option::is_none")]
-    receipt: Option<&'a Receipt>,
+    receipt: Option<&'a PropagationStatus>,
 }
 
 impl Apply {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let sources = Sources::read(&self.files.paths(), Purpose::Write)?;
+        let sources = Manifests::read(&self.files.paths(), ParseMode::Write)?;
         let client = connect(&self.connection, terminal)?;
         let before = match self.wait {
-            Some(_) => Before::ask(&client).await?,
-            None => Before::default(),
+            Some(_) => Baseline::ask(&client).await?,
+            None => Baseline::default(),
         };
         let body = sources.body.clone();
         let place = |number, field: &str| sources.place(number, field);
@@ -91,12 +91,14 @@ impl Apply {
             };
             print_document(&answer, self.output)?;
         }
-        waited.map_or(Ok(Exit::Success), |waited| waited.finish(Aim::Serve, table))
+        waited.map_or(Ok(Exit::Success), |waited| {
+            waited.finish(WaitGoal::Serve, table)
+        })
     }
 }
 
 /// Each resource as it is and would be, as `torii diff` shows it: a dry run is for pipelines, whose logs have more readers than Secrets.
-fn without_secrets(mut foreseen: BatchAnswer) -> BatchAnswer {
+fn without_secrets(mut foreseen: BatchResponse) -> BatchResponse {
     for outcome in &mut foreseen.outcomes {
         outcome.before = outcome.before.take().map(diff::shown);
         outcome.after = outcome.after.take().map(diff::shown);
@@ -104,7 +106,7 @@ fn without_secrets(mut foreseen: BatchAnswer) -> BatchAnswer {
     foreseen
 }
 
-pub(super) fn text(applied: &BatchAnswer, dry_run: bool) -> String {
+pub(super) fn text(applied: &BatchResponse, dry_run: bool) -> String {
     let mut text = String::new();
     for outcome in &applied.outcomes {
         text.push_str(&format!("{outcome}\n"));
@@ -120,7 +122,7 @@ pub(super) fn text(applied: &BatchAnswer, dry_run: bool) -> String {
 mod tests {
     use serde_json::json;
 
-    use crate::client::DocumentOutcome;
+    use torii_client::DocumentOutcome;
 
     use super::*;
 
@@ -133,9 +135,9 @@ mod tests {
             after: secret("dHdv"),
             ..DocumentOutcome::default()
         };
-        let foreseen = without_secrets(BatchAnswer {
+        let foreseen = without_secrets(BatchResponse {
             outcomes: vec![outcome],
-            ..BatchAnswer::default()
+            ..BatchResponse::default()
         });
         let told = json!(foreseen).to_string();
         assert!(!told.contains("b25l") && !told.contains("dHdv"), "{told}");

@@ -3,17 +3,18 @@
 use clap::Args;
 use jiff::Timestamp;
 use torii_resource::{ResourceKey, Revision};
-use torii_store::audit::{self, Record};
+use torii_store::state::audit::{self, AuditRecord};
 use torii_store::{Digest, Outcome};
 
-use crate::client::RestClient;
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
-use crate::output::{OutputFormat, Terminal, error, plain, print, print_document};
-use crate::span::Span;
+use crate::output::{OutputFormat, Terminal, error, print, print_document, sanitize};
+use torii_api::admin::audit::AuditPage;
+use torii_client::RestClient;
+use torii_client::context::ConnectionFlags;
+use torii_runtime::duration::DurationArg;
 
-use super::named::{InMesh, split};
-use super::{connect, kind};
+use super::resource_arg::{MeshArg, split};
+use super::{connect, kind_arg};
 
 const EXAMPLES: &str = "\
 Every change is recorded in the log entry that makes it: revision, time, who asked for it, and what was changed. Each
@@ -41,10 +42,10 @@ pub(crate) struct Audit {
     name: Option<String>,
 
     #[command(flatten)]
-    within: InMesh,
+    within: MeshArg,
 
     /// Only what this identity asked for, e.g. 'user ann' or 'zone east'
-    #[arg(long, value_name = "WHO")]
+    #[arg(long, alias = "by", value_name = "WHO")]
     by: Option<String>,
 
     /// Only changes after this revision
@@ -53,14 +54,14 @@ pub(crate) struct Audit {
 
     /// Only changes of this last time, e.g. 2h or 7d
     #[arg(long, value_name = "TIME")]
-    since: Option<Span>,
+    since: Option<DurationArg>,
 
     /// At most this many, the newest; all with -o json and yaml unless given
-    #[arg(long, value_name = "NUMBER")]
+    #[arg(long, alias = "last", value_name = "NUMBER")]
     last: Option<usize>,
 
     /// Fingerprint that must be in the chain
-    #[arg(long, value_name = "FINGERPRINT")]
+    #[arg(long, alias = "contains", value_name = "FINGERPRINT")]
     contains: Option<Digest>,
 
     /// Take what one node has, though it may be behind; works without a majority of the nodes
@@ -93,7 +94,7 @@ impl Audit {
             (None, OutputFormat::Table) => USUAL,
             (None, _) => usize::MAX,
         };
-        let shown: Vec<&Record> = trail
+        let shown: Vec<&AuditRecord> = trail
             .records
             .iter()
             .filter(|record| wanted.takes(record))
@@ -124,7 +125,7 @@ impl Audit {
         let (kind, name) = match &self.kind {
             Some(kind) => {
                 let (kind, name) = split(kind, self.name.as_deref())?;
-                (Some(kind::find(kind)?), name)
+                (Some(kind_arg::find(kind)?), name)
             }
             None => (None, None),
         };
@@ -151,7 +152,7 @@ struct Wanted {
 }
 
 impl Wanted {
-    fn takes(&self, record: &Record) -> bool {
+    fn takes(&self, record: &AuditRecord) -> bool {
         let by = self.by.as_ref().is_none_or(|by| *by == record.by);
         let kind = self.kind.is_none_or(|kind| {
             record.concerns(|changed| match &self.key {
@@ -166,19 +167,19 @@ impl Wanted {
 /// Audit records after a revision, with the fingerprint of the chain before them.
 struct Trail {
     before: Digest,
-    records: Vec<Record>,
+    records: Vec<AuditRecord>,
 }
 
 impl Trail {
     async fn read(client: &RestClient, after: Revision) -> Result<Self, Failure> {
-        let mut page = client.audit(after).await?;
+        let mut page = client.audit::<AuditPage>(after).await?;
         let mut trail = Self {
             before: page.before,
             records: std::mem::take(&mut page.records),
         };
         while page.more {
             let last = trail.records.last().map_or(after, |record| record.revision);
-            page = client.audit(last).await?;
+            page = client.audit::<AuditPage>(last).await?;
             trail.records.append(&mut page.records);
         }
         Ok(trail)
@@ -207,7 +208,7 @@ impl Trail {
 }
 
 /// A line for each record, and under it what changed: within the width of a terminal as long as words are.
-fn text(records: &[&Record]) -> String {
+fn text(records: &[&AuditRecord]) -> String {
     let mut text = String::new();
     for record in records {
         let by = match record.by.as_str() {
@@ -239,7 +240,7 @@ fn text(records: &[&Record]) -> String {
 fn wrap(line: &str, indent: &str, text: &mut String) {
     let mut used = indent.len();
     text.push_str(indent);
-    for (number, word) in plain::word(line).split(' ').enumerate() {
+    for (number, word) in sanitize::word(line).split(' ').enumerate() {
         let length = word.chars().count();
         if number > 0 && used + 1 + length > WIDTH {
             used = 2 * INDENT.len();
@@ -258,7 +259,7 @@ fn wrap(line: &str, indent: &str, text: &mut String) {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use torii_store::audit::AuditEntry;
+    use torii_store::state::audit::AuditEntry;
 
     use super::*;
 
@@ -285,7 +286,7 @@ mod tests {
             outcome: Outcome::Created,
             content: None,
         };
-        let record = Record {
+        let record = AuditRecord {
             revision: Revision(1207),
             time: "2027-02-28T12:00:00.123456Z".parse().unwrap(),
             by: "user mesh-system:admin".to_owned(),

@@ -5,11 +5,11 @@ use clap::{Args, Command, CommandFactory as _};
 use clap_complete::Shell;
 
 use crate::args::Torii;
-use crate::context::{ConnectionFlags, ContextFile};
 use crate::error::{Exit, Failure};
 use crate::output::print;
+use torii_client::context::{ConnectionFlags, ContextFile};
 
-use super::kind;
+use super::kind_arg;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -52,9 +52,9 @@ fn script(shell: Shell, contexts: &[&'static str]) -> String {
 
 /// The command with the values that its arguments can have: the parser itself takes more ways to write them.
 fn with_values(command: Command, contexts: &[&'static str]) -> Command {
-    let mut kinds = kind::readable();
+    let mut kinds = kind_arg::readable();
     if command.get_name() == "get" {
-        kinds.extend(["all", "names"]);
+        kinds.extend(["all", "hostnames"]);
     }
     command
         .mut_subcommands(|command| with_values(command, contexts))
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn a_word_is_completed_by_what_can_stand_there() {
-        assert!(values("get KIND").contains(&"names".to_owned()));
+        assert!(values("get KIND").contains(&"hostnames".to_owned()));
         for line in ["get KIND", "describe KIND", "audit KIND"] {
             assert!(values(line).contains(&"meshgateways".to_owned()), "{line}");
         }

@@ -4,18 +4,18 @@ use std::path::PathBuf;
 
 use clap::Args;
 use torii_resource::ResourceKey;
-use torii_resource::format::Purpose;
+use torii_resource::format::ParseMode;
 
-use crate::client::{ClientError, RestClient};
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, print};
-use crate::span::Span;
+use torii_client::context::ConnectionFlags;
+use torii_client::{ClientError, RestClient};
+use torii_runtime::duration::DurationArg;
 
-use super::named::{InMesh, Named};
-use super::sources::Sources;
-use super::wait::{Aim, Before, EXIT_CODES};
-use super::{connect, kind, wait};
+use super::manifests::Manifests;
+use super::resource_arg::{MeshArg, ResourceArg};
+use super::wait::{Baseline, EXIT_CODES, WaitGoal};
+use super::{connect, kind_arg, wait};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -28,14 +28,14 @@ Examples:
 #[command(after_help = format!("{EXAMPLES}\n\n{EXIT_CODES}"))]
 pub(crate) struct Delete {
     #[command(flatten)]
-    named: Option<Named>,
+    named: Option<ResourceArg>,
 
     /// Delete what is in this file (folder, or - for standard input)
     #[arg(short = 'f', long = "file", value_name = "FILE", conflicts_with_all = ["kind", "name"])]
     files: Vec<PathBuf>,
 
     #[command(flatten)]
-    within: InMesh,
+    within: MeshArg,
 
     /// What does not exist is no error
     #[arg(long)]
@@ -43,7 +43,7 @@ pub(crate) struct Delete {
 
     /// Return when no gateway serves it any more, or after this time
     #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "30s")]
-    wait: Option<Span>,
+    wait: Option<DurationArg>,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -62,8 +62,8 @@ impl Delete {
         let keys = self.keys()?;
         let client = connect(&self.connection, terminal)?;
         let before = match self.wait {
-            Some(_) => Before::ask(&client).await?,
-            None => Before::default(),
+            Some(_) => Baseline::ask(&client).await?,
+            None => Baseline::default(),
         };
         let mut revision = None;
         let mut missing = Vec::new();
@@ -82,7 +82,7 @@ impl Delete {
         match (self.wait, revision) {
             (Some(span), Some(revision)) => wait::wait(&client, revision, before, span, terminal)
                 .await
-                .finish(Aim::Remove, true),
+                .finish(WaitGoal::Remove, true),
             _ => Ok(Exit::Success),
         }
     }
@@ -93,7 +93,7 @@ impl Delete {
             return Ok(vec![key]);
         }
         // What refers to something comes after it in a file, so it goes first.
-        Ok(Sources::read(&self.files, Purpose::Write)?
+        Ok(Manifests::read(&self.files, ParseMode::Write)?
             .keys()
             .rev()
             .cloned()
@@ -101,8 +101,8 @@ impl Delete {
     }
 
     async fn delete(&self, client: &RestClient, key: &ResourceKey) -> Result<Gone, Failure> {
-        let kind = kind::find(key.kind.as_str())?;
-        let title = kind::title(kind, &key.mesh, &key.name);
+        let kind = kind_arg::find(key.kind.as_str())?;
+        let title = kind_arg::title(kind, &key.mesh, &key.name);
         match client.delete(kind, &key.mesh, &key.name).await {
             Ok(revision) => {
                 print(&format!("{title} deleted"))?;

@@ -2,20 +2,21 @@
 
 use clap::Args;
 use serde_json::Value;
-use torii_api::status::{ReportedZone, Status};
+use torii_api_types::status::{ReportedZone, Status};
 use torii_resource::kinds::{Mesh, Secret};
-use torii_resource::{Audience, Kind as _, ResourceKey, Revision};
-use torii_store::audit::Record;
+use torii_resource::{Kind as _, ResourceKey, Revision, ZoneSelection};
+use torii_store::state::audit::AuditRecord;
 
-use crate::client::{ClientError, RestClient};
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
-use crate::output::{OutputFormat, Terminal, complaint, print, print_document};
+use crate::output::{OutputFormat, Terminal, issue, print, print_document};
+use torii_api::admin::audit::AuditPage;
+use torii_client::context::ConnectionFlags;
+use torii_client::{ClientError, RestClient};
 
 use super::connect;
 use super::diff::shown;
-use super::kind::missing;
-use super::named::{InMesh, Named};
+use super::kind_arg::missing;
+use super::resource_arg::{MeshArg, ResourceArg};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -33,10 +34,10 @@ const LATEST: usize = 5;
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Describe {
     #[command(flatten)]
-    named: Named,
+    named: ResourceArg,
 
     #[command(flatten)]
-    within: InMesh,
+    within: MeshArg,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -55,7 +56,7 @@ impl Describe {
         {
             print(&section("Zones that have its private keys", "none", &zones))?;
         }
-        let problems = complaint::of_resource(&status, &key);
+        let problems = issue::of_resource(&status, &key);
         let problems: Vec<String> = problems.iter().map(|one| one.line(false)).collect();
         print(&section("Problems", "none is known", &problems))?;
         if let Some(changes) = latest(&client, &key).await? {
@@ -103,11 +104,11 @@ async fn holders(
     Ok(Some(having.into_iter().map(line).collect()))
 }
 
-fn labelled(resource: &Value) -> Audience {
+fn labelled(resource: &Value) -> ZoneSelection {
     let labels = resource.get("labels").and_then(Value::as_object);
     let labels = labels.into_iter().flatten();
     let texts = labels.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())));
-    Audience::of(&texts.collect())
+    ZoneSelection::of(&texts.collect())
 }
 
 /// The newest changes first; `None` when the caller may not read them.
@@ -115,7 +116,7 @@ async fn latest(client: &RestClient, key: &ResourceKey) -> Result<Option<Vec<Str
     let mut lines = Vec::new();
     let mut after = Revision::ZERO;
     loop {
-        let page = match client.audit(after).await {
+        let page = match client.audit::<AuditPage>(after).await {
             Ok(page) => page,
             Err(ClientError::Refused(problem)) if problem.status == 403 => return Ok(None),
             Err(error) => return Err(error.into()),
@@ -131,7 +132,7 @@ async fn latest(client: &RestClient, key: &ResourceKey) -> Result<Option<Vec<Str
     Ok(Some(lines))
 }
 
-fn line(record: &Record, key: &ResourceKey) -> Option<String> {
+fn line(record: &AuditRecord, key: &ResourceKey) -> Option<String> {
     let change = record.changes.iter().find(|change| change.key == *key)?;
     let by = match record.by.as_str() {
         "" => "the control plane",

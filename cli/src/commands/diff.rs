@@ -3,19 +3,19 @@
 use clap::Args;
 use serde_json::Value;
 use similar::{ChangeTag, TextDiff};
-use torii_resource::format::Purpose;
+use torii_resource::format::ParseMode;
 use torii_resource::kinds::{GlobalSecret, Secret};
-use torii_resource::{Kind as _, private};
+use torii_resource::{Kind as _, redact};
 
-use crate::client::{BatchAnswer, DocumentOutcome};
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
-use crate::output::terminal::Tone;
+use crate::output::terminal::TextStyle;
 use crate::output::{Terminal, error, print, to_yaml};
+use torii_client::context::ConnectionFlags;
+use torii_client::{BatchResponse, DocumentOutcome};
 
 use super::connect;
 use super::edit::written;
-use super::sources::{Files, Sources};
+use super::manifests::{ManifestArgs, Manifests};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -40,7 +40,7 @@ const CONTEXT: usize = 3;
 )]
 pub(crate) struct ShowDiff {
     #[command(flatten)]
-    files: Files,
+    files: ManifestArgs,
 
     /// Show what this revision has changed, or all after one up to another, e.g. 12..20
     #[arg(long, value_name = "REVISION", conflicts_with_all = ["files", "more"])]
@@ -58,7 +58,7 @@ impl ShowDiff {
             let nothing = "no resource was changed that you can see";
             return show(&changes, nothing, terminal);
         }
-        let sources = Sources::read(&self.files.paths(), Purpose::Write)?;
+        let sources = Manifests::read(&self.files.paths(), ParseMode::Write)?;
         let client = connect(&self.connection, terminal)?;
         let foreseen = client
             .foresee(sources.body.clone(), |number, field| {
@@ -71,7 +71,7 @@ impl ShowDiff {
 
 /// Prints the changed lines of all resources, or says that there are none.
 pub(super) fn show(
-    changes: &BatchAnswer,
+    changes: &BatchResponse,
     nothing: &str,
     terminal: Terminal,
 ) -> Result<Exit, Failure> {
@@ -112,8 +112,8 @@ fn difference(outcome: &DocumentOutcome, paint: bool) -> Result<String, Failure>
         }
         for change in group.iter().flat_map(|change| lines.iter_changes(change)) {
             let (sign, tone) = match change.tag() {
-                ChangeTag::Delete => ('-', Some(Tone::Bad)),
-                ChangeTag::Insert => ('+', Some(Tone::Good)),
+                ChangeTag::Delete => ('-', Some(TextStyle::Bad)),
+                ChangeTag::Insert => ('+', Some(TextStyle::Good)),
                 ChangeTag::Equal => (' ', None),
             };
             let line = format!("{sign} {}", change.value().trim_end());
@@ -127,12 +127,12 @@ fn difference(outcome: &DocumentOutcome, paint: bool) -> Result<String, Failure>
 
 /// A resource as people look at it: nobody needs a private key on a screen, or in the log of a pipeline.
 pub(super) fn shown(mut resource: Value) -> Value {
-    private::hide(&mut resource);
+    redact::hide(&mut resource);
     let secrets = [Secret::DESCRIPTOR.name, GlobalSecret::DESCRIPTOR.name];
     if secrets.iter().any(|kind| resource["type"] == *kind)
         && let Some(data) = resource.get_mut("data")
     {
-        *data = private::MASK.into();
+        *data = redact::MASK.into();
     }
     resource
 }

@@ -9,14 +9,14 @@ use clap::Args;
 use serde_json::Value;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::client::ClientError;
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print, to_yaml};
+use torii_client::ClientError;
+use torii_client::context::ConnectionFlags;
 
-use super::kind::missing;
-use super::named::{InMesh, Named};
-use super::{connect, kind};
+use super::kind_arg::missing;
+use super::resource_arg::{MeshArg, ResourceArg};
+use super::{connect, kind_arg};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -31,10 +31,10 @@ text, it is kept in a file that the error names.";
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Edit {
     #[command(flatten)]
-    named: Named,
+    named: ResourceArg,
 
     #[command(flatten)]
-    within: InMesh,
+    within: MeshArg,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -43,7 +43,7 @@ pub(crate) struct Edit {
 impl Edit {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let (kind, key) = self.named.find(&self.within)?;
-        let title = kind::title(kind, &key.mesh, &key.name);
+        let title = kind_arg::title(kind, &key.mesh, &key.name);
         let client = connect(&self.connection, terminal)?;
         let found = client.get_tagged(kind, &key.mesh, &key.name).await;
         let (resource, tag) = found.map_err(|error| missing(error, kind, &key))?;

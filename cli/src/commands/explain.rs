@@ -6,17 +6,18 @@ use clap::{Args, ValueEnum};
 use serde::Serialize;
 use torii_mesh::ProxyId;
 use torii_render::{
-    Author, ClientQuestion, ExplainQuestion, Explanation, GatewayRequest, RequestOutcome, Which,
+    ExplainRequest, Explanation, GatewayRequest, GatewaySelector, OutboundQuery, RequestOutcome,
+    ResponseSource,
 };
-use torii_resource::format::Purpose;
+use torii_resource::format::ParseMode;
 
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
 use crate::offline;
 use crate::output::{OutputFormat, Terminal, error, explanation, print, print_document};
+use torii_client::context::ConnectionFlags;
 
-use super::sources::Sources;
-use super::{connect, proxy};
+use super::manifests::Manifests;
+use super::{connect, proxy_arg};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -65,7 +66,7 @@ pub(crate) struct Explain {
     mesh: Option<String>,
 
     /// Dataplane of the gateway that is meant
-    #[arg(long, value_name = "MESH/NAME", value_parser = proxy::parse, conflicts_with = "mesh")]
+    #[arg(long, value_name = "MESH/NAME", value_parser = proxy_arg::parse, conflicts_with = "mesh")]
     proxy: Option<ProxyId>,
 
     /// Proxy beside the application that makes the request, instead of a gateway. Without a mesh: default
@@ -128,7 +129,7 @@ impl Explain {
                     .to_owned(),
             ));
         }
-        let question = ClientQuestion {
+        let question = OutboundQuery {
             mesh: from.mesh.clone(),
             proxy: from.name.clone(),
             host: self.request.host().to_owned(),
@@ -152,7 +153,7 @@ impl Explain {
     }
 
     /// The files to answer from; none: a zone is asked.
-    fn sources(&self, terminal: Terminal) -> Result<Option<Sources>, Failure> {
+    fn sources(&self, terminal: Terminal) -> Result<Option<Manifests>, Failure> {
         if self.files.is_empty() {
             return Ok(None);
         }
@@ -161,7 +162,7 @@ impl Explain {
                 "with -f no control plane is asked: leave --context and --address out".to_owned(),
             ));
         }
-        let sources = Sources::read(&self.files, Purpose::Look)?;
+        let sources = Manifests::read(&self.files, ParseMode::Look)?;
         for warning in sources.warnings() {
             error::warn(&warning, terminal);
         }
@@ -193,10 +194,10 @@ impl Explain {
         request
     }
 
-    fn question(&self) -> ExplainQuestion {
+    fn question(&self) -> ExplainRequest {
         let proxy = self.proxy.as_ref();
-        ExplainQuestion {
-            which: Which {
+        ExplainRequest {
+            which: GatewaySelector {
                 mesh: proxy
                     .map(|proxy| proxy.mesh.clone())
                     .or_else(|| self.mesh.clone()),
@@ -211,8 +212,8 @@ impl Explain {
 /// `[MESH/]NAME` of a Dataplane.
 fn beside(text: &str) -> Result<ProxyId, String> {
     match text.contains('/') {
-        true => proxy::parse(text),
-        false => proxy::parse(&format!("default/{text}")),
+        true => proxy_arg::parse(text),
+        false => proxy_arg::parse(&format!("default/{text}")),
     }
 }
 
@@ -220,7 +221,7 @@ fn beside(text: &str) -> Result<ProxyId, String> {
 fn exit(explanation: &Explanation) -> Exit {
     match &explanation.outcome {
         RequestOutcome::Forwarded(_) | RequestOutcome::Connected { .. } => Exit::Success,
-        RequestOutcome::Answered(answered) if answered.by == Author::Route => Exit::Success,
+        RequestOutcome::Answered(answered) if answered.by == ResponseSource::Route => Exit::Success,
         _ => Exit::NotServed,
     }
 }

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use clap::Args;
 use jiff::Timestamp;
-use torii_api::status::{Severity, Status};
+use torii_api_types::status::{Severity, Status};
 
-use crate::client::RestClient;
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
-use crate::output::complaint::{self, Complaint};
-use crate::output::terminal::Tone;
-use crate::output::{OutputFormat, Terminal, ends, print, print_on, status, written};
+use crate::output::issue::{self, StatusIssue};
+use crate::output::terminal::TextStyle;
+use crate::output::{OutputFormat, Terminal, expiry, print, print_on, status, written};
+use torii_client::RestClient;
+use torii_client::context::ConnectionFlags;
 
 use super::connect;
 
@@ -60,8 +60,8 @@ impl ShowStatus {
             return self.follow(&client, document, terminal).await;
         }
         print(&self.text(&document, terminal)?)?;
-        let fails = |one: &Complaint| one.severity >= Severity::Degraded;
-        if self.check && complaint::of_status(&document).iter().any(fails) {
+        let fails = |one: &StatusIssue| one.severity >= Severity::Degraded;
+        if self.check && issue::of_status(&document).iter().any(fails) {
             return Err(Failure::NotServed);
         }
         Ok(Exit::Success)
@@ -91,7 +91,7 @@ impl ShowStatus {
             return written(document, self.output);
         }
         let tables = status::render(document, terminal.paint_out);
-        let ends = ends::render(&document.ends, Timestamp::now(), terminal.paint_out);
+        let ends = expiry::render(&document.ends, Timestamp::now(), terminal.paint_out);
         let gap = if ends.is_empty() { "" } else { "\n" };
         Ok(format!("{tables}{gap}{ends}"))
     }
@@ -101,7 +101,7 @@ impl ShowStatus {
         match self.output {
             OutputFormat::Table => {
                 let time = Timestamp::now().strftime("%H:%M:%SZ").to_string();
-                format!("\n{}\n", Tone::Faint.on(&time, terminal.paint_out))
+                format!("\n{}\n", TextStyle::Faint.on(&time, terminal.paint_out))
             }
             OutputFormat::Yaml => "---\n".to_owned(),
             OutputFormat::Json => String::new(),

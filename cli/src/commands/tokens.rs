@@ -2,19 +2,19 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 use jiff::Timestamp;
-use torii_api::issued::Token;
-use torii_api::token_life::{Revoke as Asked, Rotate as NewKey};
+use torii_api::tokens::token_lifecycle::{RevokeRequest as Asked, RotateRequest as NewKey};
+use torii_api::tokens::token_records::TokenRecord;
 use torii_auth::token;
 
-use crate::context::{ConnectionFlags, ContextFile, ControlPlaneTarget, HiddenText};
 use crate::error::{Exit, Failure};
 use crate::output::age::left;
-use crate::output::table::Grid;
-use crate::output::terminal::Tone;
+use crate::output::table::TextTable;
+use crate::output::terminal::TextStyle;
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
+use torii_client::context::{ConnectionFlags, ContextFile, ControlPlaneTarget, RedactedString};
 
 use super::connect;
-use super::named::InMesh;
+use super::resource_arg::MeshArg;
 
 const EXAMPLES: &str = "\
 A control plane keeps a record of each token that it has made, not the token. `torii audit` says who asked for it.
@@ -86,7 +86,7 @@ struct Rotate {
     kind: Holder,
 
     #[command(flatten)]
-    within: InMesh,
+    within: MeshArg,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -183,7 +183,7 @@ impl Rotate {
             let token = client.own_token_again(&self.as_long_as_now()?).await?;
             let ConnectionFlags { context, .. } = &self.connection;
             let path = self.connection.path();
-            let name = ContextFile::renew(&path, context.as_deref(), &HiddenText::new(&token))?;
+            let name = ContextFile::renew(&path, context.as_deref(), &RedactedString::new(&token))?;
             error::note(&format!("context {name} has a new token"), terminal);
         }
         if !rotated.older.is_empty() {
@@ -213,8 +213,8 @@ impl Rotate {
     }
 }
 
-fn table(tokens: &[Token], now: Timestamp, paint: bool) -> String {
-    let mut grid = Grid::new(
+fn table(tokens: &[TokenRecord], now: Timestamp, paint: bool) -> String {
+    let mut grid = TextTable::new(
         &["ID", "KIND", "NAME", "RIGHTS", "ENDS IN", "MADE BY"],
         paint,
     );
@@ -226,7 +226,7 @@ fn table(tokens: &[Token], now: Timestamp, paint: bool) -> String {
         };
         let left = left(token.expires, now);
         let ends = if token.revoked {
-            ("revoked", Some(Tone::Bad))
+            ("revoked", Some(TextStyle::Bad))
         } else {
             (left.as_str(), None)
         };

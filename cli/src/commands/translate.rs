@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use torii_mesh::ProxyId;
-use torii_render::{ConfigDocument, PrivateKeys};
-use torii_resource::format::Purpose;
+use torii_render::{ConfigDocument, RedactionMode};
+use torii_resource::format::ParseMode;
 use torii_resource::kinds::Zone;
 use torii_resource::{Kind as _, Mode, ResourceKey, name};
 
@@ -13,8 +13,8 @@ use crate::error::{Exit, Failure};
 use crate::offline;
 use crate::output::{DataFormat, Terminal, error, print_document};
 
-use super::proxy;
-use super::sources::Sources;
+use super::manifests::Manifests;
+use super::proxy_arg;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -38,7 +38,7 @@ pub(crate) struct Translate {
     files: Vec<PathBuf>,
 
     /// Dataplane of the proxy, one of the documents; also ZoneIngress/NAME and ZoneEgress/NAME
-    #[arg(long, value_name = "MESH/NAME", value_parser = proxy::parse)]
+    #[arg(long, value_name = "MESH/NAME", value_parser = proxy_arg::parse)]
     proxy: ProxyId,
 
     /// Zone that the Dataplanes are in
@@ -56,13 +56,13 @@ pub(crate) struct Translate {
 
 impl Translate {
     pub(crate) fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let sources = Sources::read(&self.files, Purpose::Look).map_err(refused)?;
+        let sources = Manifests::read(&self.files, ParseMode::Look).map_err(refused)?;
         let translated =
             offline::translate(sources.documents(), &self.proxy, self.zone.as_deref())?;
         let keys = if self.show_secrets {
-            PrivateKeys::Shown
+            RedactionMode::Shown
         } else {
-            PrivateKeys::Masked
+            RedactionMode::Masked
         };
         let document = ConfigDocument::of(&translated.parts, keys)
             .map_err(|error| Failure::Other(format!("cannot write the answer down: {error}")))?;

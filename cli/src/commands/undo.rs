@@ -2,12 +2,12 @@
 
 use clap::Args;
 
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
-use crate::span::Span;
+use torii_client::context::ConnectionFlags;
+use torii_runtime::duration::DurationArg;
 
-use super::wait::{Aim, Before, EXIT_CODES};
+use super::wait::{Baseline, EXIT_CODES, WaitGoal};
 use super::{apply, connect, diff, wait};
 
 const EXAMPLES: &str = "\
@@ -34,7 +34,7 @@ pub(crate) struct Undo {
 
     /// Return when every gateway serves the change, or after this time
     #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "30s")]
-    wait: Option<Span>,
+    wait: Option<DurationArg>,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -44,8 +44,8 @@ impl Undo {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
         let before = match self.wait {
-            Some(_) => Before::ask(&client).await?,
-            None => Before::default(),
+            Some(_) => Baseline::ask(&client).await?,
+            None => Baseline::default(),
         };
         let applied = client.undo(&self.revision, self.dry_run).await?;
         if self.dry_run {
@@ -59,7 +59,7 @@ impl Undo {
         match self.wait {
             Some(span) => wait::wait(&client, applied.revision, before, span, terminal)
                 .await
-                .finish(Aim::Serve, true),
+                .finish(WaitGoal::Serve, true),
             None => Ok(Exit::Success),
         }
     }

@@ -22,7 +22,7 @@ enum What {
 impl Uninstall {
     pub(crate) fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let What::TransparentProxy = self.what;
-        let done = match torii_redirect::uninstall()? {
+        let done = match torii_transparent_proxy::uninstall()? {
             true => "this machine's traffic goes its own way",
             false => "there was no transparent proxy on this machine",
         };

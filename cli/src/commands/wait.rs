@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use torii_api::status::{
-    ProxyState, Receipt, ReportedProblem, ReportedProxy, ReportedZone, Severity, Status,
+use torii_api_types::status::{
+    PropagationStatus, ProxyState, ReportedProblem, ReportedProxy, ReportedZone, Severity, Status,
 };
 
-use crate::client::RestClient;
 use crate::error::{Exit, Failure};
 use crate::output::error::tell;
 use crate::output::progress::Progress;
 use crate::output::status::proxy_state;
-use crate::output::terminal::Tone;
-use crate::output::{Terminal, complaint, print};
-use crate::span::Span;
+use crate::output::terminal::TextStyle;
+use crate::output::{Terminal, issue, print};
+use torii_client::RestClient;
+use torii_runtime::duration::DurationArg;
 
 /// Meaning of the exit codes of `--wait`; a part of the help of its commands.
 pub(super) const EXIT_CODES: &str = "\
@@ -27,7 +27,7 @@ Exit codes with --wait:
 
 /// Purpose of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Aim {
+pub(super) enum WaitGoal {
     /// Something is to be served.
     Serve,
     /// Something is to be served no more: that nothing is left is no failure.
@@ -36,13 +36,13 @@ pub(super) enum Aim {
 
 /// State before a change: what is lost afterwards, and what is new, is known from it.
 #[derive(Debug, Default)]
-pub(super) struct Before {
+pub(super) struct Baseline {
     zones: Vec<ReportedZone>,
     /// Problems that the control plane itself knew of, such as certificates that have ended.
     problems: Vec<ReportedProblem>,
 }
 
-impl Before {
+impl Baseline {
     /// Asks for it. A control plane that does not tell is no reason not to write; a zone is one, for it has no receipts.
     pub(super) async fn ask(client: &RestClient) -> Result<Self, Failure> {
         let status: Option<Status> = client.status().await.ok();
@@ -85,26 +85,26 @@ fn key(problem: &ReportedProblem) -> (&str, &str, &str) {
 
 /// Result of waiting.
 #[derive(Debug)]
-pub(super) struct Waited {
+pub(super) struct WaitResult {
     revision: u64,
-    span: Span,
+    span: DurationArg,
     paint: bool,
-    before: Before,
+    before: Baseline,
     /// New ones among the problems that the control plane knows of itself.
     news: Vec<ReportedProblem>,
-    pub(super) receipt: Option<Receipt>,
+    pub(super) receipt: Option<PropagationStatus>,
 }
 
 /// Follows a revision until every Envoy has spoken, or the time is over.
 pub(super) async fn wait(
     client: &RestClient,
     revision: u64,
-    before: Before,
-    span: Span,
+    before: Baseline,
+    span: DurationArg,
     terminal: Terminal,
-) -> Waited {
+) -> WaitResult {
     let mut progress = terminal.progress.then(|| Progress::new(terminal));
-    let seen = |receipt: &Receipt| {
+    let seen = |receipt: &PropagationStatus| {
         if let Some(progress) = &mut progress {
             progress.text(&waiting_for(receipt));
         }
@@ -118,12 +118,12 @@ pub(super) async fn wait(
     let receipt = receipt.unwrap_or_else(|error| {
         tell(&format!(
             "{} {error}",
-            Tone::Doubt.on("unknown:", terminal.paint_err)
+            TextStyle::Doubt.on("unknown:", terminal.paint_err)
         ));
         None
     });
     let now: Option<Status> = client.status().await.ok();
-    Waited {
+    WaitResult {
         revision,
         span,
         paint: terminal.paint_err,
@@ -139,13 +139,13 @@ fn now() -> u64 {
     since.try_into().unwrap_or_default()
 }
 
-impl Waited {
+impl WaitResult {
     /// Prints what came out, and turns it into the command's end. `print_success`: on standard output, for people.
-    pub(super) fn finish(self, purpose: Aim, print_success: bool) -> Result<Exit, Failure> {
+    pub(super) fn finish(self, purpose: WaitGoal, print_success: bool) -> Result<Exit, Failure> {
         let Some(receipt) = &self.receipt else {
             tell(&format!(
                 "{} revision {} is stored, and nothing was heard of it since",
-                Tone::Bad.on("not served:", self.paint),
+                TextStyle::Bad.on("not served:", self.paint),
                 self.revision
             ));
             return Err(Failure::NotServed);
@@ -153,7 +153,7 @@ impl Waited {
         let outcome = Outcome::of(receipt, &self.before, purpose, self.span, self.paint);
         let news = self.news.iter();
         let news: Vec<_> = news
-            .map(|problem| complaint::of_problem("", problem).line(self.paint))
+            .map(|problem| issue::of_problem("", problem).line(self.paint))
             .collect();
         for line in news.iter().chain(&outcome.doubts).chain(&outcome.failures) {
             tell(line);
@@ -180,10 +180,16 @@ struct Outcome {
 }
 
 impl Outcome {
-    fn of(receipt: &Receipt, before: &Before, purpose: Aim, span: Span, paint: bool) -> Self {
+    fn of(
+        receipt: &PropagationStatus,
+        before: &Baseline,
+        purpose: WaitGoal,
+        span: DurationArg,
+        paint: bool,
+    ) -> Self {
         let mut outcome = Self::default();
-        let late = Tone::Bad.on("not served:", paint);
-        let unknown = Tone::Doubt.on("unknown:", paint);
+        let late = TextStyle::Bad.on("not served:", paint);
+        let unknown = TextStyle::Doubt.on("unknown:", paint);
         for zone in &receipt.zones {
             let name = &zone.name;
             if zone.connected != Some(true) {
@@ -217,17 +223,17 @@ impl Outcome {
             }
             let known = before.problems(name);
             for problem in &zone.problems {
-                let line = || complaint::of_problem(name, problem).line(paint);
+                let line = || issue::of_problem(name, problem).line(paint);
                 // What is not served at all fails each time, or the second run of a pipeline would be green.
                 // After a removal a listener may well be left out: of whom its last route was taken, say.
-                if problem.severity == Severity::Outage && purpose == Aim::Serve {
+                if problem.severity == Severity::Outage && purpose == WaitGoal::Serve {
                     outcome.failures.push(line());
                 } else if !known.contains(&key(problem)) {
                     outcome.doubts.push(line());
                 }
             }
         }
-        if outcome.served.is_empty() && outcome.failures.is_empty() && purpose == Aim::Serve {
+        if outcome.served.is_empty() && outcome.failures.is_empty() && purpose == WaitGoal::Serve {
             outcome.failures.push(format!(
                 "{late} no gateway serves revision {}",
                 receipt.revision
@@ -236,8 +242,14 @@ impl Outcome {
         outcome
     }
 
-    fn judge(&mut self, zone: &ReportedZone, proxy: &ReportedProxy, span: Span, paint: bool) {
-        let complaints = complaint::of_proxy(&zone.name, proxy);
+    fn judge(
+        &mut self,
+        zone: &ReportedZone,
+        proxy: &ReportedProxy,
+        span: DurationArg,
+        paint: bool,
+    ) {
+        let complaints = issue::of_proxy(&zone.name, proxy);
         let complaints = complaints.iter().map(|one| one.line(paint));
         if proxy.state == ProxyState::Acknowledged {
             self.doubts.extend(complaints);
@@ -252,7 +264,7 @@ impl Outcome {
         if !told || !final_state {
             self.failures.push(format!(
                 "{} zone {}, {} is {} after {span} (sent {}, acknowledged {})",
-                Tone::Bad.on("not served:", paint),
+                TextStyle::Bad.on("not served:", paint),
                 zone.name,
                 proxy.id,
                 proxy_state(proxy.state).0,
@@ -271,7 +283,7 @@ impl Outcome {
     }
 }
 
-fn waiting_for(receipt: &Receipt) -> String {
+fn waiting_for(receipt: &PropagationStatus) -> String {
     let zones = receipt.zones.iter().filter(|zone| zone.tells());
     let proxies = || zones.clone().flat_map(|zone| &zone.proxies);
     let ready = proxies()

@@ -3,14 +3,14 @@
 use std::fmt;
 
 use torii_mesh::ProxyId;
-use torii_render::{ClientQuestionError, WhichError};
+use torii_render::{GatewaySelectorError, OutboundQueryError};
 
 /// Why there is nothing to show.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OfflineError {
     /// Documents that a server would refuse too.
     #[error("{}", list(.0))]
-    Refused(Vec<RefusedField>),
+    Refused(Vec<FieldViolation>),
     /// The proxy is not among the documents.
     #[error(
         "there is no Dataplane {0} in the documents: add it with -f, or name another one with --proxy MESH/NAME"
@@ -18,15 +18,15 @@ pub enum OfflineError {
     NoDataplane(ProxyId),
     /// No gateway, or several could be meant.
     #[error(transparent)]
-    Which(#[from] WhichError),
+    Which(#[from] GatewaySelectorError),
     /// No application is beside such a proxy.
     #[error(transparent)]
-    Client(#[from] ClientQuestionError),
+    Client(#[from] OutboundQueryError),
 }
 
 /// A wrong field.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RefusedField {
+pub struct FieldViolation {
     /// File, document and resource.
     pub place: String,
     /// Path of the field; empty: the whole document.
@@ -35,7 +35,7 @@ pub struct RefusedField {
     pub reason: String,
 }
 
-impl fmt::Display for RefusedField {
+impl fmt::Display for FieldViolation {
     /// `a.yaml, document 2, line 9: MeshGateway default/edge: conf.listeners[0].port: …`
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.place)?;
@@ -47,7 +47,7 @@ impl fmt::Display for RefusedField {
 }
 
 /// A single field on the line of the error, several beneath it.
-fn list(refused: &[RefusedField]) -> String {
+fn list(refused: &[FieldViolation]) -> String {
     match refused {
         [one] => one.to_string(),
         several => several

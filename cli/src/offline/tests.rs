@@ -1,7 +1,7 @@
 //! From documents to parts.
 
 use torii_mesh::ProxyId;
-use torii_render::{ConfigDocument, PrivateKeys};
+use torii_render::{ConfigDocument, RedactionMode};
 use torii_resource::ResourceKey;
 use torii_resource::format::universal;
 
@@ -77,7 +77,7 @@ fn translated(text: &str, zone: Option<&str>) -> Result<Translated, OfflineError
 
 fn document(text: &str, zone: Option<&str>) -> ConfigDocument {
     let translated = translated(text, zone).unwrap();
-    ConfigDocument::of(&translated.parts, PrivateKeys::Masked).unwrap()
+    ConfigDocument::of(&translated.parts, RedactionMode::Masked).unwrap()
 }
 
 fn refusal(text: &str) -> String {
@@ -238,7 +238,7 @@ fn sidecar(text: &str) -> ConfigDocument {
         ..edge()
     };
     let translated = translate(&documents, &app, None).unwrap();
-    ConfigDocument::of(&translated.parts, PrivateKeys::Masked).unwrap()
+    ConfigDocument::of(&translated.parts, RedactionMode::Masked).unwrap()
 }
 
 #[test]
@@ -270,7 +270,7 @@ mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
 /// The resources beside the documents, and whether each is older than every document.
 fn created_by_planes(text: &str) -> Vec<(String, bool)> {
     let documents = universal::parse(text, "site.yaml").unwrap();
-    let resources = admit::resources(&documents, None).unwrap();
+    let resources = admission::resources(&documents, None).unwrap();
     let given = |key: &ResourceKey| documents.iter().any(|one| one.resource.key == *key);
     let oldest = |created| {
         let mut written = resources.iter().filter(|one| given(&one.key));

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::error::Failure;
 
-use super::plain;
+use super::sanitize;
 
 /// Formats of an answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -33,7 +33,7 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
 
 /// The same for a command that prints until it is stopped: without a reader it has nothing left to do.
 pub(crate) fn print_on(text: &str) -> Result<(), Failure> {
-    let text = plain::lines(text);
+    let text = sanitize::lines(text);
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())
         .and_then(|()| {
@@ -59,7 +59,7 @@ pub(crate) fn print_document<T: Serialize>(
 pub(crate) fn written<T: Serialize>(document: &T, format: OutputFormat) -> Result<String, Failure> {
     if format == OutputFormat::Yaml {
         let text = to_yaml(document)?;
-        if matches!(plain::lines(&text), Cow::Borrowed(_)) {
+        if matches!(sanitize::lines(&text), Cow::Borrowed(_)) {
             return Ok(text);
         }
         // Letters are escaped in quotation marks only, which YAML has around few texts. JSON has them around all, and is YAML too.
@@ -95,7 +95,7 @@ mod tests {
             for document in [json!({ "a": { "b": [text] } }), json!({ text: 1 })] {
                 for format in [OutputFormat::Json, OutputFormat::Yaml] {
                     let written = written(&document, format).unwrap();
-                    let printed = plain::lines(&written);
+                    let printed = sanitize::lines(&written);
                     let read: Value = serde_saphyr::from_str(&printed).unwrap();
                     assert_eq!(read, document, "{printed}");
                 }

@@ -2,15 +2,15 @@
 
 use std::io::{self, Write as _};
 
-use crate::client::ClientError;
 use crate::error::Failure;
+use torii_client::ClientError;
 
-use super::terminal::Tone;
-use super::{Terminal, plain};
+use super::terminal::TextStyle;
+use super::{Terminal, sanitize};
 
 /// Writes a line to standard error. Nobody there to read it is no reason to fail.
 pub(crate) fn tell(text: &str) {
-    let _ = writeln!(io::stderr().lock(), "{}", plain::lines(text));
+    let _ = writeln!(io::stderr().lock(), "{}", sanitize::lines(text));
 }
 
 /// Prints why the command failed, with every wrong field on a line of its own.
@@ -22,19 +22,19 @@ pub(crate) fn report(failure: &Failure, terminal: Terminal) {
 
 /// Prints what is good to know.
 pub(crate) fn note(text: &str, terminal: Terminal) {
-    tell(&Tone::Good.on(text, terminal.paint_err));
+    tell(&TextStyle::Good.on(text, terminal.paint_err));
 }
 
 /// Prints a warning.
 pub(crate) fn warn(text: &str, terminal: Terminal) {
     tell(&format!(
         "{} {text}",
-        Tone::Doubt.on("warning:", terminal.paint_err)
+        TextStyle::Doubt.on("warning:", terminal.paint_err)
     ));
 }
 
 fn render(failure: &Failure, paint: bool) -> String {
-    let mut text = format!("{} {failure}\n", Tone::Bad.on("error:", paint));
+    let mut text = format!("{} {failure}\n", TextStyle::Bad.on("error:", paint));
     if let Failure::Client(ClientError::Refused(problem)) = failure {
         for line in problem.lines() {
             text.push_str(&format!("  {line}\n"));
@@ -46,7 +46,7 @@ fn render(failure: &Failure, paint: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::{InvalidParameter, ProblemDetails};
+    use torii_client::{InvalidParameter, ProblemDetails};
 
     #[test]
     fn every_wrong_field_has_its_own_line() {

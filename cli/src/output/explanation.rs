@@ -1,17 +1,17 @@
 //! Explanation of a request, as text: its way through the gateway first, then why everything else lost.
 
-mod client;
+mod outbound;
 
 use std::fmt::Write as _;
 
 use torii_render::{
-    Answered, Author, BackendTrace, Choice, EditKind, EditTrace, EndpointTrace, Explanation,
-    Forwarded, MirrorTrace, RequestLimits, RequestOutcome, RouteChoice, TraceStep,
+    BackendTrace, Choice, EditKind, EditTrace, EndpointTrace, Explanation, Forwarded, LocalReply,
+    MirrorTrace, RequestLimits, RequestOutcome, ResponseSource, RouteChoice, TraceStep,
 };
 
-use super::terminal::Tone;
+use super::terminal::TextStyle;
 
-pub(crate) use client::render as render_client;
+pub(crate) use outbound::render as render_client;
 
 /// Width of the first column.
 const LABEL: usize = 15;
@@ -62,7 +62,7 @@ struct Text {
 impl Text {
     /// A label, what there is to say, and a remark.
     fn line(&mut self, label: &str, what: &str, remark: Option<&str>) {
-        let remark = remark.map(|remark| Tone::Faint.on(&format!("  ({remark})"), self.paint));
+        let remark = remark.map(|remark| TextStyle::Faint.on(&format!("  ({remark})"), self.paint));
         // Writing to a string cannot fail.
         let _ = writeln!(
             self.out,
@@ -90,24 +90,24 @@ impl Text {
     fn outcome(&mut self, outcome: &RequestOutcome) {
         match outcome {
             RequestOutcome::Closed { reason } => {
-                let word = Tone::Bad.on("no connection", self.paint);
+                let word = TextStyle::Bad.on("no connection", self.paint);
                 self.line("outcome", &word, Some(reason));
             }
             RequestOutcome::Answered(answered) => self.answered(answered),
             RequestOutcome::Forwarded(forwarded) => self.forwarded(forwarded),
             RequestOutcome::Connected { backends } => {
-                let word = Tone::Good.on("connected", self.paint);
+                let word = TextStyle::Good.on("connected", self.paint);
                 self.line("outcome", &word, Some("to a backend, whatever is said"));
                 self.backends(backends);
             }
         }
     }
 
-    fn answered(&mut self, answered: &Answered) {
+    fn answered(&mut self, answered: &LocalReply) {
         let (by, tone) = match answered.by {
-            Author::Route => ("by the route", Tone::Good),
-            Author::Gateway => ("the gateway's page", Tone::Bad),
-            Author::Envoy => ("by Envoy, empty", Tone::Bad),
+            ResponseSource::Route => ("by the route", TextStyle::Good),
+            ResponseSource::Gateway => ("the gateway's page", TextStyle::Bad),
+            ResponseSource::Envoy => ("by Envoy, empty", TextStyle::Bad),
         };
         let status = tone.on(&answered.status.to_string(), self.paint);
         let remark = format!("{by}: {}", answered.reason);
@@ -122,7 +122,7 @@ impl Text {
     }
 
     fn forwarded(&mut self, forwarded: &Forwarded) {
-        let word = Tone::Good.on("forwarded", self.paint);
+        let word = TextStyle::Good.on("forwarded", self.paint);
         self.line("outcome", &word, None);
         self.line("to host", &forwarded.host, None);
         self.line("to path", &forwarded.path, None);
@@ -236,7 +236,7 @@ fn backend(backend: &BackendTrace) -> String {
 
 fn endpoint(endpoint: &EndpointTrace, paint: bool) -> String {
     let health = match endpoint.answers {
-        Some(false) => Tone::Bad.on(&endpoint.health, paint),
+        Some(false) => TextStyle::Bad.on(&endpoint.health, paint),
         _ => endpoint.health.clone(),
     };
     let zone = match &*endpoint.zone {

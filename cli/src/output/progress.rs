@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::error::tell;
-use super::terminal::Tone;
-use super::{Terminal, plain};
+use super::terminal::TextStyle;
+use super::{Terminal, sanitize};
 
 /// A line of progress that changes its text.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ impl Progress {
     pub(crate) fn text(&mut self, text: &str) {
         if self.terminal.progress {
             let bar = self.bar.get_or_insert_with(spinner);
-            bar.set_message(plain::word(text).into_owned());
+            bar.set_message(sanitize::word(text).into_owned());
         }
     }
 
@@ -60,7 +60,7 @@ impl Progress {
             let step = std::mem::take(&mut self.step);
             self.line(&format!(
                 "{} {step}",
-                Tone::Bad.on("failed", self.terminal.paint_err)
+                TextStyle::Bad.on("failed", self.terminal.paint_err)
             ));
         }
         self.clear();
@@ -75,7 +75,7 @@ impl Progress {
     /// A line of its own, above whatever moves.
     pub(crate) fn line(&self, text: &str) {
         match &self.bar {
-            Some(bar) => bar.println(plain::lines(text)),
+            Some(bar) => bar.println(sanitize::lines(text)),
             None => tell(text),
         }
     }
@@ -90,10 +90,10 @@ impl Progress {
             self.step_started.elapsed().as_secs_f64(),
             self.started.elapsed().as_secs_f64()
         );
-        let took = Tone::Faint.on(&format!("({took})"), self.terminal.paint_err);
+        let took = TextStyle::Faint.on(&format!("({took})"), self.terminal.paint_err);
         self.line(&format!(
             "{} {step} {took}",
-            Tone::Good.on("ok", self.terminal.paint_err)
+            TextStyle::Good.on("ok", self.terminal.paint_err)
         ));
     }
 }

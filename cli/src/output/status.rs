@@ -1,12 +1,12 @@
 //! The status of a control plane as tables: what is not known is never shown as fine.
 
-use torii_api::status::{ProxyState, ReportedNode, ReportedZone, Status};
+use torii_api_types::status::{ProxyState, ReportedNode, ReportedZone, Status};
 
-use super::complaint;
-use super::table::Grid;
-use super::terminal::Tone;
+use super::issue;
+use super::table::TextTable;
+use super::terminal::TextStyle;
 
-const UNKNOWN: (&str, Option<Tone>) = ("unknown", Some(Tone::Doubt));
+const UNKNOWN: (&str, Option<TextStyle>) = ("unknown", Some(TextStyle::Doubt));
 
 /// Nodes, zones and gateways, and beneath them everything that is wrong.
 pub(crate) fn render(status: &Status, paint: bool) -> String {
@@ -36,7 +36,7 @@ fn or_unknown(text: &str) -> &str {
 }
 
 fn nodes(nodes: &[ReportedNode], paint: bool) -> String {
-    let mut grid = Grid::new(&["NODE", "ADDRESS", "ROLE", "REACHABLE"], paint);
+    let mut grid = TextTable::new(&["NODE", "ADDRESS", "ROLE", "REACHABLE"], paint);
     let mut nodes: Vec<&ReportedNode> = nodes.iter().collect();
     nodes.sort_by(|one, other| one.name.cmp(&other.name));
     for node in nodes {
@@ -46,8 +46,8 @@ fn nodes(nodes: &[ReportedNode], paint: bool) -> String {
             (false, false) => "learner",
         };
         let reachable = match node.reachable {
-            Some(true) => ("yes", Some(Tone::Good)),
-            Some(false) => ("no", Some(Tone::Bad)),
+            Some(true) => ("yes", Some(TextStyle::Good)),
+            Some(false) => ("no", Some(TextStyle::Bad)),
             None => UNKNOWN,
         };
         grid.row([
@@ -61,7 +61,7 @@ fn nodes(nodes: &[ReportedNode], paint: bool) -> String {
 }
 
 fn zones(zones: &[ReportedZone], paint: bool) -> String {
-    let mut grid = Grid::new(
+    let mut grid = TextTable::new(
         &[
             "ZONE", "STATE", "REVISION", "NODE", "KIND", "VERSION", "TOKEN",
         ],
@@ -76,7 +76,7 @@ fn zones(zones: &[ReportedZone], paint: bool) -> String {
         let token = match (zone.connected, zone.authenticated) {
             (None, _) => UNKNOWN,
             (Some(_), true) => ("yes", None),
-            (Some(_), false) => ("none", Some(Tone::Doubt)),
+            (Some(_), false) => ("none", Some(TextStyle::Doubt)),
         };
         grid.row([
             (zone.name.as_str(), None),
@@ -91,17 +91,17 @@ fn zones(zones: &[ReportedZone], paint: bool) -> String {
     text(&grid)
 }
 
-fn zone_state(zone: &ReportedZone) -> (&'static str, Option<Tone>) {
+fn zone_state(zone: &ReportedZone) -> (&'static str, Option<TextStyle>) {
     match zone.connected {
         None => UNKNOWN,
-        Some(false) => ("disconnected", Some(Tone::Bad)),
-        Some(true) if !zone.guard.is_empty() => ("held", Some(Tone::Doubt)),
-        Some(true) => ("connected", Some(Tone::Good)),
+        Some(false) => ("disconnected", Some(TextStyle::Bad)),
+        Some(true) if !zone.guard.is_empty() => ("held", Some(TextStyle::Doubt)),
+        Some(true) => ("connected", Some(TextStyle::Good)),
     }
 }
 
 fn proxies(zones: &[ReportedZone], paint: bool) -> String {
-    let mut grid = Grid::new(
+    let mut grid = TextTable::new(
         &["ZONE", "GATEWAY", "STATE", "SENT", "ACKNOWLEDGED", "ENVOY"],
         paint,
     );
@@ -129,17 +129,17 @@ fn number(revision: u64) -> String {
     }
 }
 
-pub(crate) fn proxy_state(state: ProxyState) -> (&'static str, Option<Tone>) {
+pub(crate) fn proxy_state(state: ProxyState) -> (&'static str, Option<TextStyle>) {
     match state {
         ProxyState::Unknown => UNKNOWN,
-        ProxyState::Acknowledged => ("acknowledged", Some(Tone::Good)),
-        ProxyState::Pending => ("pending", Some(Tone::Doubt)),
-        ProxyState::Rejected => ("rejected", Some(Tone::Bad)),
-        ProxyState::Missing => ("missing", Some(Tone::Bad)),
+        ProxyState::Acknowledged => ("acknowledged", Some(TextStyle::Good)),
+        ProxyState::Pending => ("pending", Some(TextStyle::Doubt)),
+        ProxyState::Rejected => ("rejected", Some(TextStyle::Bad)),
+        ProxyState::Missing => ("missing", Some(TextStyle::Bad)),
     }
 }
 
-fn text(grid: &Grid) -> String {
+fn text(grid: &TextTable) -> String {
     if grid.is_empty() {
         String::new()
     } else {
@@ -148,7 +148,7 @@ fn text(grid: &Grid) -> String {
 }
 
 fn complaints(status: &Status, paint: bool) -> String {
-    let complaints = complaint::of_status(status);
+    let complaints = issue::of_status(status);
     let lines = complaints.iter().map(|one| one.line(paint) + "\n");
     lines.collect()
 }

@@ -2,18 +2,18 @@
 
 use comfy_table::{Cell, Color, ContentArrangement, Row, Table, presets};
 
-use super::plain;
-use super::terminal::Tone;
+use super::sanitize;
+use super::terminal::TextStyle;
 
 /// Rows under heads; the last column is not padded.
 #[derive(Debug)]
-pub(crate) struct Grid {
+pub(crate) struct TextTable {
     table: Table,
     paint: bool,
     rows: usize,
 }
 
-impl Grid {
+impl TextTable {
     /// A table with these heads.
     pub(crate) fn new(heads: &[&str], paint: bool) -> Self {
         let mut table = Table::new();
@@ -37,20 +37,23 @@ impl Grid {
     }
 
     /// Adds a row: texts with the tone of those that have one.
-    pub(crate) fn row<'a>(&mut self, cells: impl IntoIterator<Item = (&'a str, Option<Tone>)>) {
+    pub(crate) fn row<'a>(
+        &mut self,
+        cells: impl IntoIterator<Item = (&'a str, Option<TextStyle>)>,
+    ) {
         let paint = self.paint;
         let cells = cells.into_iter().map(|(text, tone)| {
             // An empty cell would shift everything for a reader that splits at spaces.
             let cell = Cell::new(if text.is_empty() {
                 "-".into()
             } else {
-                plain::word(text)
+                sanitize::word(text)
             });
             match tone.filter(|_| paint) {
-                Some(Tone::Good) => cell.fg(Color::DarkGreen),
-                Some(Tone::Doubt) => cell.fg(Color::DarkYellow),
-                Some(Tone::Bad) => cell.fg(Color::DarkRed),
-                Some(Tone::Faint) => cell.fg(Color::DarkGrey),
+                Some(TextStyle::Good) => cell.fg(Color::DarkGreen),
+                Some(TextStyle::Doubt) => cell.fg(Color::DarkYellow),
+                Some(TextStyle::Bad) => cell.fg(Color::DarkRed),
+                Some(TextStyle::Faint) => cell.fg(Color::DarkGrey),
                 None => cell,
             }
         });
@@ -85,7 +88,7 @@ mod tests {
 
     #[test]
     fn columns_line_up_without_padding_at_the_end() {
-        let mut grid = Grid::new(&["MESH", "NAME", "AGE"], false);
+        let mut grid = TextTable::new(&["MESH", "NAME", "AGE"], false);
         grid.plain(["default", "edge-gateway", "5m"]);
         grid.plain(["m", "", "12s"]);
         assert_eq!(
@@ -97,8 +100,8 @@ mod tests {
     #[test]
     fn tones_are_painted_only_when_asked() {
         for paint in [false, true] {
-            let mut grid = Grid::new(&["STATE"], paint);
-            grid.row([("rejected", Some(Tone::Bad))]);
+            let mut grid = TextTable::new(&["STATE"], paint);
+            grid.row([("rejected", Some(TextStyle::Bad))]);
             assert_eq!(grid.render().contains('\u{1b}'), paint);
         }
     }

@@ -37,7 +37,7 @@ impl Terminal {
 
 /// Colours that mean something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Tone {
+pub(crate) enum TextStyle {
     /// Good: as it should be.
     Good,
     /// Not known, or not yet.
@@ -48,7 +48,7 @@ pub(crate) enum Tone {
     Faint,
 }
 
-impl Tone {
+impl TextStyle {
     /// The text in this tone, or as it is when `paint` is off.
     pub(crate) fn on(self, text: &str, paint: bool) -> String {
         if !paint {
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn unpainted_text_has_no_escapes() {
-        assert_eq!(Tone::Bad.on("no", false), "no");
-        assert_eq!(Tone::Bad.on("no", true), "\u{1b}[31mno\u{1b}[0m");
+        assert_eq!(TextStyle::Bad.on("no", false), "no");
+        assert_eq!(TextStyle::Bad.on("no", true), "\u{1b}[31mno\u{1b}[0m");
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Code, Request, Status};
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use torii_proto::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
@@ -40,7 +40,7 @@ pub(crate) fn headers<T>(message: T, zone: Option<&str>, token: Option<&str>) ->
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kds_refuses_a_missing_token_and_one_of_another_zone() {
-    let site = Site::start(without_envoy().nodes(1).zones(&[]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
     let address = SocketAddr::from((site.layout().node_address(0), 5685));
@@ -77,7 +77,7 @@ async fn kds_refuses_a_missing_token_and_one_of_another_zone() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ads_refuses_a_missing_token_and_one_of_another_proxy() {
-    let site = Site::start(without_envoy().nodes(1).zones(&["east"]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let address = SocketAddr::from((site.layout().zone_address(0), 5678));
@@ -129,7 +129,7 @@ async fn ads_refuses_a_missing_token_and_one_of_another_proxy() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rest_refuses_a_caller_without_a_token_at_global_and_zone() {
-    let site = Site::start(without_envoy().nodes(1).zones(&["east"]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let site = Arc::new(site);

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use tokio_stream::StreamExt as _;
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use torii_proto::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
@@ -17,7 +17,7 @@ fn mesh(name: &str, zones: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mesh_is_in_the_zones_that_it_names_and_is_not_taken_from_proxies() {
-    let site = Site::start(without_envoy().nodes(1).zones(&["east"]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     site.apply(&mesh("closed", "west")).await.unwrap();
@@ -105,7 +105,7 @@ fn line<'a>(table: &'a str, secret: &str) -> Option<&'a str> {
 }
 
 /// Waits until a zone has followed what there is now, and has the Secret or not.
-async fn has(site: &Site, zone: &str, mesh: &str, secret: &str, expected: bool) {
+async fn has(site: &Playground, zone: &str, mesh: &str, secret: &str, expected: bool) {
     let newest = site.status().await.unwrap().revision;
     wait_until("the zone has what it gets", DEADLINE, || async {
         let status = site.status().await.map_err(|error| error.to_string())?;
@@ -124,7 +124,7 @@ async fn has(site: &Site, zone: &str, mesh: &str, secret: &str, expected: bool) 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_certificate_is_where_its_gateway_may_be() {
-    let site = Site::start(without_envoy().nodes(1).zones(&["east", "west"]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
     for (zones, east, west) in [
@@ -148,7 +148,7 @@ async fn a_certificate_is_where_its_gateway_may_be() {
 }
 
 /// A proxy's stream to zone east.
-async fn connected(site: &Site, node: &str, token: &str) -> impl Sized + use<> {
+async fn connected(site: &Playground, node: &str, token: &str) -> impl Sized + use<> {
     let address = SocketAddr::from((site.layout().zone_address(0), 5678));
     let channel = channel(address, &site.layout().zone_ca("east")).await;
     let first = DeltaDiscoveryRequest {
@@ -168,7 +168,7 @@ async fn connected(site: &Site, node: &str, token: &str) -> impl Sized + use<> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_key_that_signs_for_a_mesh_is_where_its_proxies_are() {
-    let site = Site::start(without_envoy().nodes(1).zones(&["east", "west"]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
     let mesh = "{type: Mesh, name: vault, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}";

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 use torii_auth::tls::Ca;
-use torii_cli::client::{ClientError, RestClient};
-use torii_cli::context::ControlPlaneTarget;
-use torii_cli::playground::{Site, wait_until};
+use torii_client::context::ControlPlaneTarget;
+use torii_client::{ClientError, RestClient};
+use torii_local::{Playground, wait_until};
 use torii_proto::torii::peer::v1::RaftRequest;
 use torii_proto::torii::peer::v1::raft_peer_client::RaftPeerClient;
 
@@ -21,7 +21,7 @@ const ROTATE: [&str; 3] = ["global", "authority", "--rotate"];
 const CERTIFICATES: [&str; 3] = ["global", "authority", "--certificates"];
 
 /// Whether somebody who trusts these certificates alone reaches a node.
-async fn reaches(site: &Site, node: usize, ca: &str) -> bool {
+async fn reaches(site: &Playground, node: usize, ca: &str) -> bool {
     let address = site.layout().node_address(node);
     let client = RestClient::new(&ControlPlaneTarget {
         addresses: vec![format!("https://{address}:5682/").parse().unwrap()],
@@ -36,7 +36,7 @@ async fn reaches(site: &Site, node: usize, ca: &str) -> bool {
 }
 
 /// Whether the first node listens to a machine that has made itself a member's certificate with the key of this CA.
-async fn listens(site: &Site, ca: &Ca, trusted: &str) -> bool {
+async fn listens(site: &Playground, ca: &Ca, trusted: &str) -> bool {
     let made = ca.issue("global-2", ["global-2"], HOUR, torii_runtime::clock::now());
     let made = made.unwrap();
     let tls = ClientTlsConfig::new()
@@ -53,7 +53,7 @@ async fn listens(site: &Site, ca: &Ca, trusted: &str) -> bool {
 }
 
 /// Makes the change while somebody goes on writing. Every write that was begun meanwhile succeeds.
-async fn rotate_under_writes(site: &Site) {
+async fn rotate_under_writes(site: &Playground) {
     let mut rotating = Box::pin(site.torii(&ROTATE, ""));
     for written in 0.. {
         let next = document("meanwhile", written);
@@ -71,7 +71,7 @@ async fn rotate_under_writes(site: &Site) {
     }
 }
 
-async fn follows(site: &Site, zone: &str) {
+async fn follows(site: &Playground, zone: &str) {
     let newest = site.status().await.unwrap().revision;
     wait_until("the zone follows", DEADLINE, || async {
         let status = site.status().await.map_err(|error| error.to_string())?;
@@ -88,7 +88,9 @@ async fn follows(site: &Site, zone: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn another_authority_takes_over_while_nodes_restart_and_a_zone_is_away() {
-    let mut site = Site::start(without_envoy().zones(&["east"])).await.unwrap();
+    let mut site = Playground::start(without_envoy().zones(&["east"]))
+        .await
+        .unwrap();
     let all = ["global-1", "global-2", "global-3"];
     members(&site, &all).await;
     let first = site.torii(&CERTIFICATES, "").await.unwrap();
@@ -152,7 +154,7 @@ async fn another_authority_takes_over_while_nodes_restart_and_a_zone_is_away() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_global_of_one_gives_its_first_authority_up() {
-    let site = Site::start(without_envoy().nodes(1).zones(&[]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
     let first = site.torii(&CERTIFICATES, "").await.unwrap();

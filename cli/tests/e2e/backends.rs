@@ -6,17 +6,17 @@ use std::process::Stdio;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
-use torii_cli::playground::{Site, SiteError, gateway, route_with_header, wait_until};
+use torii_local::{Playground, PlaygroundError, gateway, route_with_header, wait_until};
 
 use crate::served::ends_with;
-use crate::support::binary;
 use crate::{DEADLINE, with_envoy};
+use torii_system_tests::support::binary;
 
 /// Port of the second instance.
 const SECOND: u16 = 5001;
 
 /// A second instance of the demo application, for as long as this is kept.
-async fn second(site: &Site) -> Child {
+async fn second(site: &Playground) -> Child {
     let address = site.layout().zone_address(0);
     let dataplane = format!(
         "type: Dataplane\nmesh: default\nname: app-two\nnetworking:\n  address: {address}\n  inbound:\n  - port: {SECOND}\n    \
@@ -37,7 +37,12 @@ async fn second(site: &Site) -> Child {
 }
 
 /// Sends requests of visitors in the zone `east` until a command's output has these words, and returns the output.
-pub(crate) async fn says(site: &Site, zone: Option<&str>, command: &[&str], words: &str) -> String {
+pub(crate) async fn says(
+    site: &Playground,
+    zone: Option<&str>,
+    command: &[&str],
+    words: &str,
+) -> String {
     wait_until(words, DEADLINE, || async {
         for _ in 0..6 {
             // A visitor may meet the dead one.
@@ -61,7 +66,7 @@ pub(crate) async fn says(site: &Site, zone: Option<&str>, command: &[&str], word
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backend_that_is_killed_is_named_until_it_is_there_again() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let _second = second(&site).await;
@@ -91,7 +96,7 @@ async fn a_backend_that_is_killed_is_named_until_it_is_there_again() {
     }
     says(&site, Some("east"), &explain, "takes no connections since").await;
     let checked = site.torii(&["status", "--check"], "").await;
-    let is_3 = |error: &SiteError| matches!(error, SiteError::Command { status, .. } if status.ends_with(" 3"));
+    let is_3 = |error: &PlaygroundError| matches!(error, PlaygroundError::Command { status, .. } if status.ends_with(" 3"));
     assert!(checked.as_ref().is_err_and(is_3), "{checked:?}");
 
     app.start().await.unwrap();
@@ -134,7 +139,7 @@ fn behind(address: Ipv4Addr) -> String {
 }
 
 /// Sends visitors to the first service until the output of a command at the global fits, and returns the output.
-async fn status(site: &Site, command: &[&str], fits: impl Fn(&str) -> bool) -> String {
+async fn status(site: &Playground, command: &[&str], fits: impl Fn(&str) -> bool) -> String {
     let address = site.layout().zone_address(0);
     wait_until("the backends", DEADLINE, || async {
         for _ in 0..3 {
@@ -155,7 +160,7 @@ async fn status(site: &Site, command: &[&str], fits: impl Fn(&str) -> bool) -> S
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_backends_of_tcp_and_those_that_fail_their_checks_are_named_too() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let address = site.layout().zone_address(0);
@@ -193,7 +198,7 @@ async fn dead_backends_of_tcp_and_those_that_fail_their_checks_are_named_too() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_backend_that_was_late_and_then_took_a_connection_is_not_dead() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let address = site.layout().zone_address(0);

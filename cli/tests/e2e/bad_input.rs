@@ -1,6 +1,6 @@
 //! Bad input through the CLI: refused with resource, field and reason, and nothing of it is stored.
 
-use torii_cli::playground::Site;
+use torii_local::Playground;
 
 use crate::served::ends_with;
 use crate::without_envoy;
@@ -13,7 +13,7 @@ fn gateway_with(listener: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_kind_of_bad_input_is_refused_whole_and_says_where() {
-    let site = Site::start(without_envoy().nodes(1).zones(&[]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
     let before = site.status().await.unwrap().revision;
@@ -61,7 +61,7 @@ async fn every_kind_of_bad_input_is_refused_whole_and_says_where() {
 /// The one line of the table of exit codes (docs/decisions/018) that no receipt shows: there is nothing to wait for.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_not_written_ends_with_1_also_with_wait() {
-    let site = Site::start(without_envoy().nodes(1).zones(&[]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
     let before = site.status().await.unwrap().revision;

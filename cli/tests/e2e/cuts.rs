@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::process::Stdio;
 
 use torii_chaos::{ConnectionFault, FaultProxy};
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 use torii_resource::registry;
 
 use crate::{DEADLINE, binary, without_envoy};
@@ -29,7 +29,7 @@ fn all(version: u64) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_cut_anywhere_never_removes_what_was_not_removed() {
-    let site = Site::start(without_envoy().nodes(1).zones(&[]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
     site.apply(&all(0)).await.unwrap();
@@ -118,13 +118,13 @@ async fn another(proxy: &FaultProxy, connections: u64) {
 
 async fn list(context: &std::path::Path) -> Result<Vec<serde_json::Value>, String> {
     let kind = &registry::by_name("MeshGatewayRoute").unwrap().descriptor;
-    let flags = torii_cli::context::ConnectionFlags {
+    let flags = torii_client::context::ConnectionFlags {
         config_file: Some(context.to_owned()),
-        ..torii_cli::context::ConnectionFlags::default()
+        ..torii_client::context::ConnectionFlags::default()
     };
-    let target = torii_cli::context::ControlPlaneTarget::resolve(&flags)
+    let target = torii_client::context::ControlPlaneTarget::resolve(&flags)
         .map_err(|error| error.to_string())?;
-    let client = torii_cli::client::RestClient::new(&target).map_err(|error| error.to_string())?;
+    let client = torii_client::RestClient::new(&target).map_err(|error| error.to_string())?;
     client
         .list(kind, None)
         .await

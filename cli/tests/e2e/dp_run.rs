@@ -12,7 +12,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
-use torii_cli::playground::{HttpProbe, Site, route_with_header, wait_until};
+use torii_local::{HttpProbe, Playground, route_with_header, wait_until};
 
 use crate::{DEADLINE, answers_with, with_envoy};
 
@@ -65,7 +65,7 @@ async fn a_gateway_that_is_asked_to_stop_cuts_no_request() {
     let Some(options) = with_envoy() else { return };
     let mut options = options.nodes(1).zones(&[ZONE]);
     options.apps = false;
-    let site = Site::start(options).await.unwrap();
+    let site = Playground::start(options).await.unwrap();
     let address = site.layout().zone_address(0);
     application(SocketAddr::from((address, 5000))).await;
     let app = format!(
@@ -140,7 +140,9 @@ async fn a_gateway_that_is_asked_to_stop_cuts_no_request() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_renewed_token_is_taken_from_its_file_and_envoy_never_has_one() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&[ZONE])).await.unwrap();
+    let site = Playground::start(options.nodes(1).zones(&[ZONE]))
+        .await
+        .unwrap();
     let gateway = site.gateway(ZONE).unwrap();
     let name = gateway.name().to_owned();
     let (document, file) = (format!("{name}.yaml"), format!("{name}.token"));

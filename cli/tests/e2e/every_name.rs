@@ -4,7 +4,7 @@
 use std::process::Command;
 
 use tempfile::TempDir;
-use torii_cli::playground::{Server, Site, wait_until};
+use torii_local::{Playground, Server, wait_until};
 
 use crate::returns::are_back;
 use crate::transparent_proxy::{
@@ -83,7 +83,7 @@ async fn every_kind_of_client_reaches_every_kind_of_name() {
 }
 
 /// Starts a proxy that no application of this machine goes through.
-async fn elsewhere(site: &Site, zone: &str, name: &str, document: &str) -> Server {
+async fn elsewhere(site: &Playground, zone: &str, name: &str, document: &str) -> Server {
     let index = site.zone(zone).unwrap().index;
     let address = site.layout().zone_address(index).to_string();
     let document = document.replace("HERE", &address);
@@ -94,7 +94,7 @@ async fn elsewhere(site: &Site, zone: &str, name: &str, document: &str) -> Serve
 async fn ask_for_all() {
     answer_every_question();
     let options = with_envoy().unwrap().nodes(1).zones(&ZONES);
-    let site = Site::start(options.without_gateways()).await.unwrap();
+    let site = Playground::start(options.without_gateways()).await.unwrap();
     let west = site.layout().zone_address(1).to_string();
     let other = names::OTHER.replace("APP", &west);
     site.apply(&format!("{MESH}---\n{other}---\n{ENVIOUS}"))
@@ -143,7 +143,7 @@ async fn ask_for_all() {
 
 /// Stops the global, the zone of the services and that of the application, and starts the last one again. Each name is reached at
 /// the first attempt.
-async fn ask_without_control_planes(site: &Site, names: &[(&str, &str)]) {
+async fn ask_without_control_planes(site: &Playground, names: &[(&str, &str)]) {
     let all_are_reached = |when: &str| {
         for (name, zone) in names {
             let answer = reach(&format!("http://{name}/"));
@@ -161,7 +161,12 @@ async fn ask_without_control_planes(site: &Site, names: &[(&str, &str)]) {
 }
 
 /// Asks as an application beside a proxy of this kind. Returns the proxy, which runs while it is kept, with its folder.
-async fn ask(site: &Site, mesh: &str, client: &str, names: &[(&str, &str)]) -> (Running, TempDir) {
+async fn ask(
+    site: &Playground,
+    mesh: &str,
+    client: &str,
+    names: &[(&str, &str)],
+) -> (Running, TempDir) {
     let folder = tempfile::tempdir().unwrap();
     let document = format!(
         "type: Dataplane\nmesh: {mesh}\nname: visitor\nnetworking:\n  address: HERE\n  {client}\n  transparentProxying: \

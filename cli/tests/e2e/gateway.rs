@@ -1,7 +1,7 @@
 //! A gateway from its first request to its end.
 
-use torii_api::status::ProxyState;
-use torii_cli::playground::{Site, gateway, route_with_header, wait_until};
+use torii_api_types::status::ProxyState;
+use torii_local::{Playground, gateway, route_with_header, wait_until};
 
 use crate::{DEADLINE, answers_with, with_envoy};
 
@@ -35,7 +35,7 @@ conf:
 #[tokio::test(flavor = "multi_thread")]
 async fn a_route_is_served_changed_and_deleted() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let answer = site.ask("east", "/").await.unwrap();
@@ -83,7 +83,7 @@ async fn a_route_is_served_changed_and_deleted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_service_that_nobody_has_answers_503_and_status_says_why() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     site.apply_and_wait(NOBODY).await.unwrap();
@@ -124,7 +124,7 @@ async fn a_service_that_nobody_has_answers_503_and_status_says_why() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_an_envoy_rejects_is_told_in_its_words_and_the_rest_moves_on() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let bad = format!("{}{}", gateway().trim_end(), TAKEN);

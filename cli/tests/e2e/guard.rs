@@ -1,13 +1,13 @@
 //! A global that lost its data, or is another one, changes nothing in a zone until an operator says so.
 
-use torii_cli::playground::{Site, gateway, route, route_with_header, wait_until};
+use torii_local::{Playground, gateway, route, route_with_header, wait_until};
 
 use crate::{DEADLINE, answers_with, with_envoy};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_global_that_comes_back_empty_changes_nothing_until_it_is_accepted() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let node = site.global(0).unwrap();
@@ -102,7 +102,7 @@ async fn a_global_that_comes_back_empty_changes_nothing_until_it_is_accepted() {
 }
 
 /// The disk of the only node is lost: the operator makes another cluster in its place, with the CA that everybody knows.
-async fn begin_anew(site: &Site) {
+async fn begin_anew(site: &Playground) {
     let (layout, name) = (site.layout(), "global-1");
     std::fs::remove_dir_all(layout.data_dir(name).join("store")).unwrap();
     let out = layout.cluster_dir();

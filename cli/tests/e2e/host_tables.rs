@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::task::JoinHandle;
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 
 use crate::{DEADLINE, with_envoy};
 
@@ -31,7 +31,7 @@ fn route(name: &str, hostnames: &str, mark: &str) -> String {
 }
 
 /// The mark of a host's answer.
-async fn ask(site: &Site, host: &str) -> Result<String, String> {
+async fn ask(site: &Playground, host: &str) -> Result<String, String> {
     let url = site.layout().gateway_url(0);
     let answer = site.probe().get(&url, Some(host)).await?;
     Ok(match answer.status.as_u16() {
@@ -41,7 +41,7 @@ async fn ask(site: &Site, host: &str) -> Result<String, String> {
 }
 
 /// Waits until each host, in every spelling that clients have for it, is answered by its own route.
-async fn answers(site: &Site, when: &str, hosts: &[(&str, &str)]) {
+async fn answers(site: &Playground, when: &str, hosts: &[(&str, &str)]) {
     let port = ["", ":8080"];
     let capitals = |host: &str| host[..1].to_uppercase() + &host[1..].replace(".e", ".E");
     for (host, mark) in hosts {
@@ -69,7 +69,7 @@ struct Visitor {
 }
 
 impl Visitor {
-    fn start(site: &Arc<Site>, host: &'static str, mark: &'static str) -> Self {
+    fn start(site: &Arc<Playground>, host: &'static str, mark: &'static str) -> Self {
         let stop = Arc::<AtomicBool>::default();
         let (site, stopped) = (site.clone(), stop.clone());
         let asking = tokio::spawn(async move {
@@ -105,7 +105,7 @@ async fn hosts_with_tables_of_their_own_come_change_and_go() {
     };
     options.zone_arguments = vec!["--host-tables".to_owned()];
     let site = Arc::new(
-        Site::start(options.nodes(1).zones(&["east"]))
+        Playground::start(options.nodes(1).zones(&["east"]))
             .await
             .unwrap(),
     );

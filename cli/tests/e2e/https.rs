@@ -15,7 +15,7 @@ use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
-use torii_cli::playground::Site;
+use torii_local::Playground;
 
 use crate::DEADLINE;
 
@@ -28,7 +28,7 @@ pub(crate) struct Https {
 }
 
 /// The global's REST API, asked by an operator.
-pub(crate) async fn operator(site: &Site) -> Https {
+pub(crate) async fn operator(site: &Playground) -> Https {
     let asked = [
         "generate",
         "user-token",

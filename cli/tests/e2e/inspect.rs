@@ -1,7 +1,7 @@
 //! `torii inspect proxy`: the configuration of a running gateway.
 
 use serde_json::Value;
-use torii_cli::playground::{Site, gateway, route_with_header};
+use torii_local::{Playground, gateway, route_with_header};
 
 use crate::with_envoy;
 
@@ -11,7 +11,7 @@ const INSPECT: [&str; 6] = ["inspect", "proxy", PROXY, "--config", "-o", "json"]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_running_gateway_has_what_is_translated_from_its_resources() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     site.apply_and_wait(&route_with_header("x-change", "one"))
@@ -53,7 +53,7 @@ async fn a_running_gateway_has_what_is_translated_from_its_resources() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_global_passes_questions_on_to_the_zone_that_knows() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(3).zones(&["east", "west"]))
+    let site = Playground::start(options.nodes(3).zones(&["east", "west"]))
         .await
         .unwrap();
     site.apply_and_wait(&route_with_header("x-change", "one"))
@@ -134,7 +134,7 @@ const SECRET: &str = include_str!("../translate/cases/common/secrets.yaml");
 #[tokio::test(flavor = "multi_thread")]
 async fn private_keys_of_a_running_gateway_are_never_shown() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let listener = "    - port: 8443

@@ -8,7 +8,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::CompressionEncoding;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Request, Streaming};
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
 
@@ -117,7 +117,7 @@ fn acknowledges(request: &DeltaDiscoveryRequest, nonce: &str) {
     assert_eq!(request.response_nonce, nonce, "{}", request.type_url);
 }
 
-async fn connect(site: &Site) -> Channel {
+async fn connect(site: &Playground) -> Channel {
     let node = site.layout().node_address(0);
     let ca = std::fs::read(site.layout().global_ca()).unwrap();
     let tls = ClientTlsConfig::new()
@@ -165,7 +165,7 @@ async fn dataplanes_of_a_recorded_kuma_zone_appear_at_the_global_and_go_with_its
     };
     let mut options = without_envoy().nodes(1).zones(&[]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
-    let site = Site::start(options).await.unwrap();
+    let site = Playground::start(options).await.unwrap();
     let global = operator(&site).await;
     let channel = connect(&site).await;
 

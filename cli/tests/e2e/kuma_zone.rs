@@ -13,7 +13,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::CompressionEncoding;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Request, Streaming};
-use torii_cli::playground::{Site, gateway, route};
+use torii_local::{Playground, gateway, route};
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
@@ -65,7 +65,7 @@ fn read(file: &Path) -> Vec<DeltaDiscoveryRequest> {
 }
 
 /// A connection of the zone to the global.
-async fn client(site: &Site) -> KDSSyncServiceClient<Channel> {
+async fn client(site: &Playground) -> KDSSyncServiceClient<Channel> {
     let node = site.layout().node_address(0);
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(
@@ -109,7 +109,7 @@ struct Zone {
 }
 
 impl Zone {
-    async fn join(site: &Site, subscriptions: &[DeltaDiscoveryRequest]) -> Self {
+    async fn join(site: &Playground, subscriptions: &[DeltaDiscoveryRequest]) -> Self {
         // As a zone does: everything is subscribed before anything is read.
         let (requests, sent) = mpsc::channel(128);
         for subscription in subscriptions {
@@ -195,7 +195,7 @@ async fn a_recorded_kuma_zone_gets_answers_that_it_would_accept_and_keeps_what_n
     assert_eq!(subscriptions.len(), 43);
     let mut options = without_envoy().nodes(1).zones(&[]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
-    let site = Site::start(options).await.unwrap();
+    let site = Playground::start(options).await.unwrap();
     site.apply(&format!("{}---\n{}", gateway(), route()))
         .await
         .unwrap();
@@ -237,7 +237,7 @@ async fn a_recorded_kuma_zone_gets_answers_that_it_would_accept_and_keeps_what_n
 }
 
 /// A Kuma zone speaks TLS to no service of a PERMISSIVE mesh that its ServiceInsight lacks, and the global makes that (kds §6.3).
-async fn services_come_and_go(site: &Site, zone: &mut Zone) {
+async fn services_come_and_go(site: &Playground, zone: &mut Zone) {
     const EXTERNAL: &str = "{type: ExternalService, mesh: default, name: bank, tags: {kuma.io/service: payments}, networking: \
         {address: '192.0.2.1:443'}}";
     site.apply(EXTERNAL).await.unwrap();

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
-use torii_cli::playground::Site;
+use torii_local::Playground;
 use torii_resource::{Access, registry};
 
 use crate::https::{Answer, Https, operator};
@@ -15,8 +15,8 @@ use crate::recorded::{lines, text};
 use crate::without_envoy;
 
 /// A global with one connected zone, and the client of its operator.
-async fn global() -> (Site, Https) {
-    let site = Site::start(without_envoy().nodes(1).zones(&["east"]))
+async fn global() -> (Playground, Https) {
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let client = operator(&site).await;

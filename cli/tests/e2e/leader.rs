@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 use torii_resource::registry;
 
 use crate::{DEADLINE, without_envoy};
@@ -30,7 +30,7 @@ fn value_of(item: &Value) -> Option<u64> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_acknowledged_is_missing_after_leaders_were_killed() {
-    let site = Arc::new(Site::start(without_envoy().zones(&[])).await.unwrap());
+    let site = Arc::new(Playground::start(without_envoy().zones(&[])).await.unwrap());
     let stop = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (0..WRITERS)
         .map(|writer| {
@@ -92,7 +92,7 @@ async fn nothing_acknowledged_is_missing_after_leaders_were_killed() {
 }
 
 /// Writes names of its own, growing values, one after the other; returns the newest acknowledged value of each name.
-async fn write(site: &Site, writer: usize, stop: &AtomicBool) -> BTreeMap<String, u64> {
+async fn write(site: &Playground, writer: usize, stop: &AtomicBool) -> BTreeMap<String, u64> {
     let client = site.client().unwrap();
     let mut acknowledged = BTreeMap::new();
     let mut value = 0;

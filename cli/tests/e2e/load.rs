@@ -17,7 +17,7 @@ use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
 use tokio::time::MissedTickBehavior;
 use tokio_rustls::TlsConnector;
-use torii_cli::playground::{HttpProbe, Site, wait_until};
+use torii_local::{HttpProbe, Playground, wait_until};
 
 use crate::{DEADLINE, binary, with_envoy};
 
@@ -225,7 +225,7 @@ async fn once(
 struct App(Child);
 
 impl App {
-    async fn start(site: &Site, word: &str, port: u16) -> Self {
+    async fn start(site: &Playground, word: &str, port: u16) -> Self {
         let address = site.layout().zone_address(0);
         let child = Command::new(binary())
             .args([
@@ -282,7 +282,7 @@ async fn changes_under_load_fail_no_request_and_give_old_or_new_answers_only() {
     let Some(options) = with_envoy() else { return };
     let seconds = std::env::var("TORII_LOAD_SECONDS").ok();
     let seconds: usize = seconds.and_then(|text| text.parse().ok()).unwrap_or(8);
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let _apps = [

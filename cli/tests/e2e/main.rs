@@ -46,8 +46,6 @@ mod scale;
 mod served;
 mod sites;
 mod strict;
-#[path = "../support/mod.rs"]
-mod support;
 mod tags_header;
 mod terminal;
 mod tokens;
@@ -56,12 +54,12 @@ mod upkeep;
 mod vip_range;
 mod ways;
 
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 
-use support::{DEADLINE, binary, with_envoy, without_envoy};
+use torii_system_tests::support::{DEADLINE, binary, with_envoy, without_envoy};
 
 /// Waits until the gateway of zone `east` sets the response header `x-change` to `value`.
-async fn answers_with(site: &Site, what: &str, value: &str) {
+async fn answers_with(site: &Playground, what: &str, value: &str) {
     wait_until(what, DEADLINE, || async {
         let answer = site.ask("east", "/").await?;
         (answer.header("x-change") == value)

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use torii_cli::playground::{Site, wait_until};
-use torii_global::members::document::Listed;
+use torii_global::members::api_types::MemberInfo;
+use torii_local::{Playground, wait_until};
 
 use crate::leader::document;
 use crate::{DEADLINE, without_envoy};
@@ -14,13 +14,13 @@ use crate::{DEADLINE, without_envoy};
 const NO_MEMBER: &str = "is not a member of this cluster";
 
 /// Waits until the global has these voters and no other nodes, and all have everything.
-pub(crate) async fn members(site: &Site, names: &[&str]) -> Vec<Listed> {
+pub(crate) async fn members(site: &Playground, names: &[&str]) -> Vec<MemberInfo> {
     let what = format!("the members are {names:?}");
     wait_until(&what, DEADLINE, || async {
         let client = site.client().map_err(|error| error.to_string())?;
         let list = client.members().await.map_err(|error| error.to_string())?;
         let found: Vec<&str> = list.members.iter().map(|node| node.name.as_str()).collect();
-        let whole = |node: &Listed| node.voter && node.reachable && node.behind == Some(0);
+        let whole = |node: &MemberInfo| node.voter && node.reachable && node.behind == Some(0);
         if found == names && list.members.iter().all(whole) {
             Ok(list.members)
         } else {
@@ -31,7 +31,7 @@ pub(crate) async fn members(site: &Site, names: &[&str]) -> Vec<Listed> {
     .unwrap()
 }
 
-async fn refused(site: &Site, arguments: &[&str]) -> String {
+async fn refused(site: &Playground, arguments: &[&str]) -> String {
     let arguments = [&["global", "members"], arguments].concat();
     let refused = site.torii(&arguments, "").await;
     refused.expect_err("it must be refused").to_string()
@@ -40,7 +40,7 @@ async fn refused(site: &Site, arguments: &[&str]) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_global_of_one_grows_to_three_replaces_a_lost_disk_and_lets_its_leader_go() {
     let options = without_envoy().nodes(1).zones(&[]);
-    let mut site = Site::start(options).await.unwrap();
+    let mut site = Playground::start(options).await.unwrap();
     site.apply(&document("before", 1)).await.unwrap();
     // Neither may undo that the other is taken in.
     site.join_two().await.unwrap();
@@ -126,7 +126,7 @@ async fn a_global_of_one_grows_to_three_replaces_a_lost_disk_and_lets_its_leader
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_damaged_or_outdated_data_comes_back_by_itself_unless_it_was_removed() {
-    let site = Site::start(without_envoy().zones(&[])).await.unwrap();
+    let site = Playground::start(without_envoy().zones(&[])).await.unwrap();
     let all = ["global-1", "global-2", "global-3"];
     members(&site, &all).await;
     let damaged = (site.leader().await.unwrap() + 1) % 3;
@@ -218,7 +218,7 @@ pub(crate) fn copy(from: &Path, to: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restarting_the_nodes_one_by_one_fails_no_write() {
-    let site = Arc::new(Site::start(without_envoy().zones(&[])).await.unwrap());
+    let site = Arc::new(Playground::start(without_envoy().zones(&[])).await.unwrap());
     let (stop, written) = (
         Arc::new(AtomicBool::new(false)),
         Arc::new(AtomicU64::new(0)),

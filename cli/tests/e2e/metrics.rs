@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use torii_telemetry::catalogue::{self, Catalogue};
+use torii_telemetry::catalog::{self, MetricCatalog};
 
 const HEAD: &str = "\
 # Metrics
@@ -22,7 +22,7 @@ fn root() -> PathBuf {
 }
 
 /// Renders a part of the page: metrics that `known` does not have.
-fn table(title: &str, metrics: &Catalogue, known: &[&Catalogue]) -> String {
+fn table(title: &str, metrics: &MetricCatalog, known: &[&MetricCatalog]) -> String {
     let mut text = format!("\n## {title}\n\n| metric | type | meaning |\n| --- | --- | --- |\n");
     for (name, (kind, help)) in metrics {
         if !known.iter().any(|known| known.contains_key(name)) {
@@ -33,10 +33,10 @@ fn table(title: &str, metrics: &Catalogue, known: &[&Catalogue]) -> String {
 }
 
 /// Of every process, of both planes, of each.
-fn catalogues() -> [Catalogue; 4] {
-    let common = catalogue::common();
-    let global = catalogue::described(torii_global::describe_metrics);
-    let zone = catalogue::described(torii_zone::describe_metrics);
+fn catalogues() -> [MetricCatalog; 4] {
+    let common = catalog::common();
+    let global = catalog::described(torii_global::describe_metrics);
+    let zone = catalog::described(torii_zone::describe_metrics);
     let mut both = global.clone();
     both.retain(|name, _| zone.contains_key(name));
     [common, both, global, zone]
@@ -68,7 +68,7 @@ fn the_page_of_metrics_says_what_the_code_says() {
 fn every_metric_that_is_recorded_is_described() {
     let described: BTreeSet<String> = catalogues()
         .into_iter()
-        .flat_map(Catalogue::into_keys)
+        .flat_map(MetricCatalog::into_keys)
         .collect();
     let mut sources = Vec::new();
     for folder in ["common", "global", "zone"] {
@@ -106,7 +106,7 @@ fn every_metric_that_is_recorded_is_described() {
 fn dashboard_and_alerts_ask_for_metrics_that_there_are() {
     let described: BTreeSet<String> = catalogues()
         .into_iter()
-        .flat_map(Catalogue::into_keys)
+        .flat_map(MetricCatalog::into_keys)
         .collect();
     let files = root().join("deploy/helm/torii/files");
     let read = |name| fs::read_to_string(files.join(name)).unwrap();

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use serde_json::Value;
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::process::{Child, Command};
-use torii_cli::playground::{HttpProbe, ProbeAnswer, Site, wait_until};
+use torii_local::{HttpProbe, Playground, ProbeResponse, wait_until};
 
 use crate::{DEADLINE, binary, with_envoy};
 
@@ -90,7 +90,7 @@ async fn applications_reach_what_they_name() {
 }
 
 /// A proxy beside the site's own.
-async fn proxy(site: &Site, name: &str, document: &str) -> Child {
+async fn proxy(site: &Playground, name: &str, document: &str) -> Child {
     let (file, token) = (
         site.layout().file(name),
         site.layout().file(&format!("{name}.token")),
@@ -123,7 +123,7 @@ async fn proxy(site: &Site, name: &str, document: &str) -> Child {
 }
 
 /// The address that a plane tells for a name.
-async fn address(site: &Site, zone: Option<&str>, name: &str) -> Result<Ipv4Addr, String> {
+async fn address(site: &Playground, zone: Option<&str>, name: &str) -> Result<Ipv4Addr, String> {
     let words = ["get", "names", name, "-o", "json"];
     let told = match zone {
         Some(zone) => site.torii_in(zone, &words, "").await,
@@ -136,7 +136,7 @@ async fn address(site: &Site, zone: Option<&str>, name: &str) -> Result<Ipv4Addr
 }
 
 /// Asks as an application does that DNS has told the address.
-async fn ask(site: &Site, name: &str, port: u16) -> Result<ProbeAnswer, String> {
+async fn ask(site: &Playground, name: &str, port: u16) -> Result<ProbeResponse, String> {
     let address = address(site, Some(ZONE), name).await?;
     let host = format!("{name}:{port}");
     // Another connection each time: an old one may lead to where the name led before.
@@ -148,7 +148,7 @@ async fn ask(site: &Site, name: &str, port: u16) -> Result<ProbeAnswer, String> 
         .ok_or(answer.body)
 }
 
-async fn reaches(site: &Site, name: &str, port: u16) -> ProbeAnswer {
+async fn reaches(site: &Playground, name: &str, port: u16) -> ProbeResponse {
     let what = format!("an application reaches {name}:{port}");
     let reached = wait_until(&what, DEADLINE, || ask(site, name, port)).await;
     reached.unwrap()
@@ -175,7 +175,7 @@ async fn resolved(name: &str) -> Result<Ipv4Addr, String> {
 }
 
 /// A service whose cluster takes more than a second to get warm, for its instance does not answer the first check.
-async fn a_name_is_told_when_its_listener_is_open(site: &Site, zone: Ipv4Addr) {
+async fn a_name_is_told_when_its_listener_is_open(site: &Playground, zone: Ipv4Addr) {
     let check = "{type: HealthCheck, mesh: default, name: mute, sources: [{match: {kuma.io/service: '*'}}], \
                  destinations: [{match: {kuma.io/service: mute}}], conf: {interval: 10s, timeout: 1500ms, unhealthyThreshold: 1, \
                  healthyThreshold: 1, failTrafficOnPanic: true, http: {path: /}}}";
@@ -198,7 +198,7 @@ async fn a_name_is_told_when_its_listener_is_open(site: &Site, zone: Ipv4Addr) {
 #[ignore = "run by `applications_reach_what_they_name`, in a network of its own"]
 async fn inside() {
     let options = with_envoy().unwrap();
-    let site = Site::start(options.nodes(1).zones(&[ZONE, "west"]))
+    let site = Playground::start(options.nodes(1).zones(&[ZONE, "west"]))
         .await
         .unwrap();
     let zone = site.layout().zone_address(0);

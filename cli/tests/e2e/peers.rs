@@ -11,10 +11,10 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity
 use torii_auth::tls::{
     Ca, CertificateInfo, CertificateRequest, certificates_from_pem, client_config,
 };
-use torii_cli::client::RestClient;
-use torii_cli::context::{ControlPlaneTarget, HiddenText};
-use torii_cli::playground::{Site, wait_until};
-use torii_global::members::join::Newcomer;
+use torii_client::RestClient;
+use torii_client::context::{ControlPlaneTarget, RedactedString};
+use torii_global::members::join::JoiningNode;
+use torii_local::{Playground, wait_until};
 use torii_proto::torii::members::v1::Question;
 use torii_proto::torii::members::v1::member_peer_client::MemberPeerClient;
 use torii_proto::torii::peer::v1::RaftRequest;
@@ -29,7 +29,7 @@ use crate::{DEADLINE, without_envoy};
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// A connection to the peer port of a node, with the certificate in a folder.
-async fn connected(site: &Site, node: usize, folder: &Path) -> Channel {
+async fn connected(site: &Playground, node: usize, folder: &Path) -> Channel {
     let read = |name: &str| std::fs::read(folder.join(name)).unwrap();
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(read("ca.crt")))
@@ -48,7 +48,7 @@ fn question(json: &str) -> Question {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_certificate_of_a_removed_node_is_good_for_nothing() {
-    let site = Site::start(without_envoy().zones(&[])).await.unwrap();
+    let site = Playground::start(without_envoy().zones(&[])).await.unwrap();
     let all = ["global-1", "global-2", "global-3"];
     members(&site, &all).await;
     let folder = site.layout().cluster_dir().join("global-3");
@@ -90,18 +90,18 @@ async fn the_certificate_of_a_removed_node_is_good_for_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_invitation_is_good_for_one_certificate() {
-    let site = Site::start(without_envoy().nodes(1).zones(&[]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
     let add = ["global", "members", "add", "d=127.0.0.99"];
     let token = site.torii(&add, "").await.unwrap();
     let node = site.layout().node_address(0);
     let machine = || {
-        let newcomer = Newcomer::new(&token).unwrap();
+        let newcomer = JoiningNode::new(&token).unwrap();
         let client = RestClient::new(&ControlPlaneTarget {
             addresses: vec![format!("https://{node}:5682/").parse().unwrap()],
             ca: newcomer.ca().to_owned(),
-            token: Some(HiddenText::new(&token)),
+            token: Some(RedactedString::new(&token)),
             warnings: Vec::new(),
             origin: None,
         });
@@ -123,7 +123,7 @@ async fn an_invitation_is_good_for_one_certificate() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_moves_goes_on_there_and_a_second_of_its_name_is_refused() {
-    let site = Site::start(without_envoy().zones(&[])).await.unwrap();
+    let site = Playground::start(without_envoy().zones(&[])).await.unwrap();
     let all = ["global-1", "global-2", "global-3"];
     members(&site, &all).await;
     let moving = (site.leader().await.unwrap() + 1) % 3;
@@ -172,7 +172,7 @@ async fn a_member_that_moves_goes_on_there_and_a_second_of_its_name_is_refused()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_away_follows_a_leader_that_it_has_never_heard_of() {
-    let mut site = Site::start(without_envoy().zones(&[])).await.unwrap();
+    let mut site = Playground::start(without_envoy().zones(&[])).await.unwrap();
     members(&site, &["global-1", "global-2", "global-3"]).await;
     site.global(2).unwrap().stop().await;
     let newcomer = site.join().await.unwrap();
@@ -199,7 +199,7 @@ pub(super) async fn shown_at(address: IpAddr, ca: &[u8]) -> Result<CertificateIn
 
 #[tokio::test(flavor = "multi_thread")]
 async fn certificates_that_have_ended_or_live_for_years_are_replaced_by_themselves() {
-    let site = Site::start(without_envoy().zones(&[])).await.unwrap();
+    let site = Playground::start(without_envoy().zones(&[])).await.unwrap();
     let all = ["global-1", "global-2", "global-3"];
     members(&site, &all).await;
     let cluster = site.layout().cluster_dir();

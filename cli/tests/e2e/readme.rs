@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use tokio::process::{Child, Command};
-use torii_cli::playground::{HttpProbe, wait_until};
+use torii_local::{HttpProbe, wait_until};
 
 use crate::{DEADLINE, binary, with_envoy};
 

@@ -1,13 +1,13 @@
 //! Proxies after a fault. They serve on with what they have, so a request shows what a fault has done only when they have heard of it.
 
-use torii_api::status::{ProxyState, ReportedZone};
-use torii_cli::playground::{Site, wait_until};
+use torii_api_types::status::{ProxyState, ReportedZone};
+use torii_local::{Playground, wait_until};
 
 use crate::DEADLINE;
 
 /// Waits until proxies are connected to their zone and have acknowledged all that it has, by the zone's own word: after its start
 /// `/ready` says yes before any of them is back.
-pub(crate) async fn are_back(site: &Site, zone: &str, names: &[&str]) {
+pub(crate) async fn are_back(site: &Playground, zone: &str, names: &[&str]) {
     let what = format!("{names:?} are back in {zone}");
     wait_until(&what, DEADLINE, || async {
         let client = site.zone_client(zone).map_err(|error| error.to_string())?;

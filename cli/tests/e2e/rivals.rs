@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::process::Stdio;
 
 use tokio::process::{Child, Command};
-use torii_cli::playground::{Site, route_with_header, wait_until};
+use torii_local::{Playground, route_with_header, wait_until};
 
 use crate::{DEADLINE, answers_with, binary, with_envoy};
 
@@ -17,7 +17,7 @@ fn start(arguments: &[&str]) -> Child {
 }
 
 /// Waits until a line of the global's status has all of these words.
-async fn told(site: &Site, words: &[&str]) {
+async fn told(site: &Playground, words: &[&str]) {
     wait_until(&format!("status tells {words:?}"), DEADLINE, || async {
         let status = site.torii(&["status"], "").await;
         let status = status.map_err(|error| error.to_string())?;
@@ -32,7 +32,7 @@ async fn told(site: &Site, words: &[&str]) {
 async fn a_second_zone_and_a_second_gateway_of_a_name_are_refused_and_the_first_go_on() {
     let Some(options) = with_envoy() else { return };
     let envoy = options.envoy.clone().unwrap();
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let layout = site.layout();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 
 use crate::with_envoy;
 
@@ -37,7 +37,7 @@ fn route(number: usize) -> String {
 }
 
 /// Waits until the first and the last route, and the first and the last of the other listeners, answer.
-async fn answers(site: &Site) {
+async fn answers(site: &Playground) {
     let address = site.layout().zone_address(0);
     for number in [0, ROUTES - 1] {
         wait_until("the route answers", LONG, || async {
@@ -64,7 +64,7 @@ async fn answers(site: &Site) {
 #[tokio::test(flavor = "multi_thread")]
 async fn five_hundred_listeners_and_five_thousand_routes_work_from_a_cold_start_too() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let client = site.client().unwrap();

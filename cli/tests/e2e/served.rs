@@ -2,27 +2,29 @@
 
 use std::collections::BTreeSet;
 
-use torii_cli::playground::{HttpProbe, Site, SiteError, gateway, route_with_header, wait_until};
+use torii_local::{HttpProbe, Playground, PlaygroundError, gateway, route_with_header, wait_until};
 
 use crate::{DEADLINE, answers_with, with_envoy};
 
 /// Returns the standard error of a command that must have ended with this code.
 #[track_caller]
-pub(crate) fn ends_with(code: u8, ended: Result<String, SiteError>) -> String {
+pub(crate) fn ends_with(code: u8, ended: Result<String, PlaygroundError>) -> String {
     match ended {
-        Err(SiteError::Command { status, stderr, .. }) if status.ends_with(&format!(" {code}")) => {
+        Err(PlaygroundError::Command { status, stderr, .. })
+            if status.ends_with(&format!(" {code}")) =>
+        {
             stderr
         }
         other => panic!("expected exit code {code}: {other:?}"),
     }
 }
 
-async fn check(site: &Site) -> Result<String, SiteError> {
+async fn check(site: &Playground) -> Result<String, PlaygroundError> {
     site.torii(&["status", "--check"], "").await
 }
 
 /// A change of the route, with `--wait`.
-async fn change(site: &Site, value: &str, wait: &str) -> Result<String, SiteError> {
+async fn change(site: &Playground, value: &str, wait: &str) -> Result<String, PlaygroundError> {
     let wait = format!("--wait={wait}");
     let route = route_with_header("x-change", value);
     site.torii(&["apply", "-f", "-", &wait], &route).await
@@ -31,7 +33,7 @@ async fn change(site: &Site, value: &str, wait: &str) -> Result<String, SiteErro
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gateway_that_is_killed_is_missed_until_somebody_says_that_it_is_gone_for_good() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east", "west"]))
+    let site = Playground::start(options.nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
     let served = change(&site, "before", "60s").await.unwrap();
@@ -73,7 +75,7 @@ async fn a_gateway_that_is_killed_is_missed_until_somebody_says_that_it_is_gone_
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gateway_that_is_stopped_in_good_order_is_not_missed() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east", "west"]))
+    let site = Playground::start(options.nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
     site.gateway("west").unwrap().stop().await;
@@ -89,7 +91,7 @@ async fn a_gateway_that_is_stopped_in_good_order_is_not_missed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_envoy_that_hangs_does_not_serve_a_change_until_it_goes_on() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let gateway = site.gateway("east").unwrap();
@@ -107,7 +109,7 @@ async fn an_envoy_that_hangs_does_not_serve_a_change_until_it_goes_on() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_envoy_that_ends_by_itself_is_missed() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let log = std::fs::read_to_string(site.gateway("east").unwrap().log()).unwrap();
@@ -137,7 +139,7 @@ async fn an_envoy_that_ends_by_itself_is_missed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_listener_that_is_left_out_fails_the_change_each_time() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let secure = format!(
@@ -170,7 +172,7 @@ async fn a_listener_that_is_left_out_fails_the_change_each_time() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mesh_gateway_that_another_one_takes_down_is_named() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let second = gateway()
@@ -193,7 +195,7 @@ async fn a_mesh_gateway_that_another_one_takes_down_is_named() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_port_of_two_gateways_is_named_while_both_are_there() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let address = site.layout().zone_address(0);
@@ -245,7 +247,7 @@ async fn a_port_of_two_gateways_is_named_while_both_are_there() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_port_that_gets_free_is_listened_on_without_a_change() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let address = site.layout().zone_address(0);
@@ -274,7 +276,7 @@ async fn a_port_that_gets_free_is_listened_on_without_a_change() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_zone_knows_its_own_gateways_while_the_global_is_away() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     site.global(0).unwrap().stop().await;

@@ -1,6 +1,6 @@
 //! Ownership of zones, and what they cannot take over: after a lost disk, and where a name is taken.
 
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 use torii_store::backup::Backup;
 
 use crate::{DEADLINE, without_envoy};
@@ -23,16 +23,21 @@ fn secret(value: &str) -> String {
 }
 
 /// Waits until a command at the global (or in a zone) prints what it should.
-async fn prints(site: &Site, zone: Option<&str>, command: &[&str], wanted: &str) {
+async fn prints(site: &Playground, zone: Option<&str>, command: &[&str], wanted: &str) {
     until(site, zone, command, |said| said.contains(wanted)).await;
 }
 
 /// Waits until it prints that no more.
-async fn lacks(site: &Site, zone: Option<&str>, command: &[&str], gone: &str) {
+async fn lacks(site: &Playground, zone: Option<&str>, command: &[&str], gone: &str) {
     until(site, zone, command, |said| !said.contains(gone)).await;
 }
 
-async fn until(site: &Site, zone: Option<&str>, command: &[&str], good: impl Fn(&str) -> bool) {
+async fn until(
+    site: &Playground,
+    zone: Option<&str>,
+    command: &[&str],
+    good: impl Fn(&str) -> bool,
+) {
     wait_until(&format!("{command:?}"), DEADLINE, || async {
         let said = match zone {
             Some(zone) => site.torii_in(zone, command, "").await,
@@ -48,7 +53,7 @@ async fn until(site: &Site, zone: Option<&str>, command: &[&str], good: impl Fn(
 /// The zone once lost its Dataplanes, told the global that it has none, and the global deleted its copies.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_zone_that_lost_its_disk_gets_back_what_it_had() {
-    let site = Site::start(without_envoy().nodes(1).zones(&["east"]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     site.torii_in("east", &["apply", "-f", "-"], BLUE)
@@ -76,7 +81,7 @@ async fn a_zone_that_lost_its_disk_gets_back_what_it_had() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_zone_that_lost_its_store_alone_is_the_one_that_it_was() {
     const KEY: &str = "dataplane-token-signing-key-default-1000000";
-    let site = Site::start(without_envoy().nodes(1).zones(&["east"]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     site.torii_in("east", &["apply", "-f", "-"], &secret("old"))
@@ -121,7 +126,7 @@ name: old
 selectors: [{match: {kuma.io/service: edge}}]
 conf: {listeners: [{port: 9999, protocol: HTTP}]}
 ";
-    let site = Site::start(without_envoy().nodes(1).zones(&["east"]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let (folder, layout) = (site.layout().data_dir("east"), site.layout());
@@ -197,7 +202,7 @@ fn value(secret: &str) -> Option<&str> {
 /// The platform's certificate never came, and nobody was told (O5).
 #[tokio::test(flavor = "multi_thread")]
 async fn a_secret_whose_name_a_zone_holds_is_a_problem_of_the_zone_until_the_name_is_free() {
-    let site = Site::start(without_envoy().nodes(1).zones(&["east"]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     site.torii_in("east", &["apply", "-f", "-"], &secret("old"))

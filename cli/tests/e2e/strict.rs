@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 
 use crate::transparent_proxy::{
     Running, has_machines, pass_on_a_machine, reach, said, start_proxy,
@@ -90,7 +90,7 @@ fn said_or_fail(command: &mut Command) {
 async fn refuse_and_answer() {
     let neighbour = Neighbour::start();
     let options = with_envoy().unwrap().nodes(1).zones(&["east"]);
-    let site = Site::start(options.without_gateways()).await.unwrap();
+    let site = Playground::start(options.without_gateways()).await.unwrap();
     site.apply(&MESH.replace("MODE", "STRICT")).await.unwrap();
     let mut application = Command::new(binary());
     application.args(["demo-app", "--address", "10.77.0.1:9000", "--say", "secret"]);

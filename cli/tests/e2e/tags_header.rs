@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 
 use crate::{DEADLINE, with_envoy};
 
@@ -54,7 +54,7 @@ async fn ask(gateway: SocketAddr) -> Result<String, String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_service_gets_the_gateways_tags_and_never_those_of_a_client() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.nodes(1).zones(&["east"]))
+    let site = Playground::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let address = site.layout().zone_address(0);

@@ -5,14 +5,14 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use serde_json::json;
-use torii_api::audit::AuditPage;
-use torii_cli::playground::wait_until;
+use torii_api::admin::audit::AuditPage;
+use torii_local::wait_until;
 use torii_resource::{ResourceKey, Revision};
-use torii_store::audit::{AuditEntry, Record};
+use torii_store::state::audit::{AuditEntry, AuditRecord};
 use torii_store::{Digest, Outcome};
 
-use crate::transparent_proxy::stand_in::{Fake, StubReply};
 use crate::{DEADLINE, binary};
+use torii_testing::stub_server::{Fake, StubReply};
 
 /// `torii` as somebody runs it whose home is this folder.
 fn torii(home: &Path, words: &[&str]) -> Command {
@@ -61,7 +61,7 @@ async fn neither_a_reader_who_goes_away_nor_what_is_gone_already_stops_a_deletio
 #[tokio::test(flavor = "multi_thread")]
 async fn an_altered_trail_is_told_whoever_reads_it() {
     let home = tempfile::tempdir().unwrap();
-    let altered = Record {
+    let altered = AuditRecord {
         revision: Revision(7),
         time: "2027-02-28T12:00:00Z".parse().unwrap(),
         by: "user eve".to_owned(),

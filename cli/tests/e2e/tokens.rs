@@ -1,14 +1,14 @@
 //! Tokens and certificates from their making to their end, by the commands of an operator.
 
-use torii_api::status::Status;
+use torii_api_types::status::Status;
 use torii_auth::tls::Ca;
 use torii_auth::{Validity, token};
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 
 use crate::served::ends_with;
 use crate::{DEADLINE, without_envoy};
 
-async fn told(site: &Site, what: &str, fits: impl Fn(&Status) -> bool) {
+async fn told(site: &Playground, what: &str, fits: impl Fn(&Status) -> bool) {
     wait_until(what, DEADLINE, || async {
         let status = site.status().await.map_err(|error| error.to_string())?;
         fits(&status)
@@ -21,7 +21,7 @@ async fn told(site: &Site, what: &str, fits: impl Fn(&Status) -> bool) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_are_rotated_and_lost_and_the_operator_is_never_shut_out() {
-    let site = Site::start(without_envoy().nodes(1).zones(&["east"]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let first = ["delete", "GlobalSecret", "user-token-signing-key-1"];
@@ -81,7 +81,7 @@ async fn keys_are_rotated_and_lost_and_the_operator_is_never_shut_out() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_has_ended_and_what_ends_is_told_with_its_reason() {
-    let site = Site::start(without_envoy().nodes(1).zones(&["east"]))
+    let site = Playground::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     told(&site, "the zone's token is among what ends", |status| {

@@ -1,9 +1,5 @@
 //! `torii install transparent-proxy` and `torii dp run` on a machine of its own: a network namespace, which only root can have.
 
-#[path = "../../src/testing.rs"]
-#[expect(dead_code, reason = "helpers of the program's own tests")]
-pub(crate) mod stand_in;
-
 use std::net::{Ipv4Addr, UdpSocket};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
@@ -12,10 +8,10 @@ use std::process::{Child, Command, Stdio};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 
 use crate::{DEADLINE, binary};
-use stand_in::{Fake, StubReply};
+use torii_testing::stub_server::{Fake, StubReply};
 
 /// `daemon`, which has no other work here.
 pub(crate) const PROXY: u32 = 1;
@@ -179,7 +175,7 @@ pub(crate) fn proxy() -> Command {
 }
 
 /// Starts a proxy of a site's first zone, as that user. `HERE` in its document is the zone's address, and its files are in `folder`.
-pub(crate) async fn start_proxy(site: &Site, folder: &Path, document: &str) -> Running {
+pub(crate) async fn start_proxy(site: &Playground, folder: &Path, document: &str) -> Running {
     std::os::unix::fs::chown(folder, Some(PROXY), Some(PROXY)).unwrap();
     let [file, token_file] = ["proxy.yaml", "token"].map(|name| folder.join(name));
     let layout = site.layout();

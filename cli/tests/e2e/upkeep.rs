@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use torii_cli::playground::{Site, route_with_header};
+use torii_api::admin::audit::AuditPage;
+use torii_local::{Playground, route_with_header};
 use torii_resource::Revision;
 
 use crate::{answers_with, with_envoy, without_envoy};
@@ -25,7 +26,7 @@ fn holds(folder: &Path, text: &str) -> bool {
     })
 }
 
-async fn change(site: &Site, value: &str) {
+async fn change(site: &Playground, value: &str) {
     let route = route_with_header("x-change", value);
     site.apply_and_wait(&route).await.unwrap();
     answers_with(site, "a change", value).await;
@@ -34,7 +35,7 @@ async fn change(site: &Site, value: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_backup_reaches_the_gateways_and_no_secret_is_readable_on_a_disk() {
     let Some(options) = with_envoy() else { return };
-    let site = Site::start(options.zones(&["east"])).await.unwrap();
+    let site = Playground::start(options.zones(&["east"])).await.unwrap();
     const SECRET: &str = "dmVyeS1wcml2YXRlLXRleHQ=";
     let secret = format!("type: Secret\nmesh: default\nname: hidden\ndata: {SECRET}\n");
     site.apply(&secret).await.unwrap();
@@ -115,12 +116,16 @@ async fn a_restored_backup_reaches_the_gateways_and_no_secret_is_readable_on_a_d
         torii(&[command, &["--stale"]].concat()).await.unwrap();
     }
     let client = site.client().unwrap().with_patience(Duration::ZERO);
-    let refused = client.audit(Revision::ZERO).await.unwrap_err().to_string();
+    let refused = client
+        .audit::<AuditPage>(Revision::ZERO)
+        .await
+        .unwrap_err()
+        .to_string();
     assert!(refused.contains("--stale"), "{refused}");
     site.stop().await;
 
     // All is lost: a new cluster, with other keys. Whoever restores the backup into it can go on with the same context.
-    let anew = Site::start(without_envoy().nodes(1).zones(&[])).await;
+    let anew = Playground::start(without_envoy().nodes(1).zones(&[])).await;
     let anew = anew.unwrap();
     let restore = ["global", "snapshot", "restore", file, "--yes", "--key-file"];
     anew.torii(&[&restore[..], &[keys]].concat(), "")

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use torii_cli::playground::{Server, Site, wait_until};
+use torii_local::{Playground, Server, wait_until};
 
 use crate::transparent_proxy::{
     address, address_v6, has_machines, pass_on_a_machine, reach, reach_by, said, start_proxy,
@@ -87,7 +87,9 @@ async fn speak_ipv6(plane: &Server) {
 async fn move_names() {
     shell(IPV6);
     let options = with_envoy().unwrap();
-    let site = Site::start(options.nodes(1).zones(&[ZONE])).await.unwrap();
+    let site = Playground::start(options.nodes(1).zones(&[ZONE]))
+        .await
+        .unwrap();
     let mut install = Command::new(binary());
     install.args(["install", "transparent-proxy", "--user", "daemon"]);
     said(install).unwrap();

@@ -5,7 +5,7 @@ mod drain;
 
 use std::collections::BTreeSet;
 
-use torii_cli::playground::{Server, Site, wait_until};
+use torii_local::{Playground, Server, wait_until};
 
 use crate::returns::{are_back, have_acknowledged};
 use crate::{DEADLINE, with_envoy};
@@ -38,7 +38,7 @@ conf:
 
 /// Site with the proxies that run in its zones beside its own.
 struct World {
-    site: Site,
+    site: Playground,
     proxies: Vec<Server>,
 }
 
@@ -144,7 +144,9 @@ impl World {
 async fn three_zones_and_two_meshes_lose_ways_and_never_mix() {
     let Some(options) = with_envoy() else { return };
     let mut world = World {
-        site: Site::start(options.nodes(1).zones(&ZONES)).await.unwrap(),
+        site: Playground::start(options.nodes(1).zones(&ZONES))
+            .await
+            .unwrap(),
         proxies: Vec::new(),
     };
     for mesh in ["one", "two"] {

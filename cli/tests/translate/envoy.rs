@@ -1,7 +1,6 @@
 //! The real Envoy, asked whether it takes an answer.
 
-#[path = "../../../zone/render/tests/shared/static_envoy.rs"]
-mod static_envoy;
+use torii_testing::static_envoy;
 
 use std::path::Path;
 

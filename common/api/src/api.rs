@@ -12,14 +12,14 @@ use tokio_util::sync::CancellationToken;
 use torii_resource::{Mode, Resource, ResourceKey, Revision};
 use torii_store::{Change, Store, View};
 
-use crate::after::After;
-use crate::feed::FeedLines;
-use crate::keys::TokenKeys;
-use crate::problem::Problem;
+use crate::resources::projected_state::ProjectedState;
+use crate::resources::watch::WatchEventCache;
+use crate::server::problem::Problem;
+use crate::tokens::keys::TokenKeys;
 
 /// Facts about the process that answers, for the index.
 #[derive(Clone, Debug)]
-pub struct About {
+pub struct ServerInfo {
     /// Version as clients of Kuma compare it. With `preview` in it no `kumactl` warns (control-plane-api §16.2).
     pub version: String,
     /// Host name.
@@ -28,7 +28,7 @@ pub struct About {
     pub instance_id: String,
 }
 
-impl About {
+impl ServerInfo {
     /// The version of Kuma whose API this is.
     pub const KUMA: &str = "2.13.9";
 
@@ -52,13 +52,13 @@ pub struct PlannedWrite<'a> {
     /// Stored resource that it replaces; `None`: it is created.
     pub stored: Option<&'a Resource>,
     /// The state as it will be with the whole request, this resource included.
-    pub after: &'a After<'a>,
+    pub after: &'a ProjectedState<'a>,
 }
 
 /// Additions of one plane to writes: decisions that need more than one resource, or that the other plane does not make.
 ///
 /// Called while a write is planned, possibly several times for one write; must not wait and must not remember.
-pub trait Companions: Send + Sync {
+pub trait AdmissionHooks: Send + Sync {
     /// Changes that are committed together with a resource that is written, e.g. the signing key and the default
     /// policies of a new Mesh. Keys that exist already must be left out.
     ///
@@ -70,7 +70,11 @@ pub trait Companions: Send + Sync {
     ///
     /// # Errors
     /// A [`Problem`] refuses the removal.
-    fn before_delete(&self, _key: &ResourceKey, _after: &After<'_>) -> Result<(), Problem> {
+    fn before_delete(
+        &self,
+        _key: &ResourceKey,
+        _after: &ProjectedState<'_>,
+    ) -> Result<(), Problem> {
         Ok(())
     }
 
@@ -82,16 +86,16 @@ pub trait Companions: Send + Sync {
 
 /// Adds nothing and refuses nothing.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct NoCompanions;
+pub struct NoopAdmissionHooks;
 
-impl Companions for NoCompanions {
+impl AdmissionHooks for NoopAdmissionHooks {
     fn companions(&self, _write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
         Ok(Vec::new())
     }
 }
 
 /// Other machines for what is written to a store that is on one.
-pub trait SecondCopy: Send + Sync {
+pub trait ReplicationBarrier: Send + Sync {
     /// Waits, for a short time at most, until another machine has these resources as they were at their revisions as well. Returns what the
     /// writer is to be told when none has them.
     fn made(&self, written: Vec<(ResourceKey, Revision)>) -> BoxFuture<'_, Option<String>>;
@@ -107,11 +111,11 @@ pub struct Api {
     /// Keys that tokens are verified and signed with.
     pub keys: TokenKeys,
     /// Additions of the plane to writes.
-    pub companions: Arc<dyn Companions>,
+    pub companions: Arc<dyn AdmissionHooks>,
     /// Other machines that have what is written here; `None`: the store itself is on several.
-    pub second_copy: Option<Arc<dyn SecondCopy>>,
+    pub second_copy: Option<Arc<dyn ReplicationBarrier>>,
     /// Contents of the index (`GET /`).
-    pub about: Arc<About>,
+    pub about: Arc<ServerInfo>,
     /// `https` or `http`: how links in answers start.
     pub scheme: &'static str,
     /// Time after which a request is given up.
@@ -119,7 +123,7 @@ pub struct Api {
     /// Ends answers that have no end of their own, such as the change feed.
     pub stop: CancellationToken,
     /// The change feed's newest lines, for all who read it.
-    pub(crate) lines: Arc<FeedLines>,
+    pub(crate) lines: Arc<WatchEventCache>,
 }
 
 impl Api {
@@ -127,12 +131,12 @@ impl Api {
     pub const BODY_LIMIT: usize = 10 * 1024 * 1024;
 
     /// An API over HTTPS without companions, that gives a request up after 30 s.
-    pub fn new(store: Store, mode: Mode, keys: TokenKeys, about: About) -> Self {
+    pub fn new(store: Store, mode: Mode, keys: TokenKeys, about: ServerInfo) -> Self {
         Self {
             store,
             mode: Arc::new(mode),
             keys,
-            companions: Arc::new(NoCompanions),
+            companions: Arc::new(NoopAdmissionHooks),
             second_copy: None,
             about: Arc::new(about),
             scheme: "https",
@@ -151,14 +155,14 @@ impl Api {
 
     /// With what the plane adds.
     #[must_use]
-    pub fn with_companions(mut self, companions: Arc<dyn Companions>) -> Self {
+    pub fn with_companions(mut self, companions: Arc<dyn AdmissionHooks>) -> Self {
         self.companions = companions;
         self
     }
 
     /// Adds the other machines that have what is written here.
     #[must_use]
-    pub fn with_second_copy(mut self, second_copy: Arc<dyn SecondCopy>) -> Self {
+    pub fn with_second_copy(mut self, second_copy: Arc<dyn ReplicationBarrier>) -> Self {
         self.second_copy = Some(second_copy);
         self
     }

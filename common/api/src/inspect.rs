@@ -5,9 +5,11 @@
 mod attachments;
 mod document;
 mod gateway;
+pub mod hostnames;
 mod mesh;
 mod policies;
 mod proxy;
+pub mod proxy_query;
 mod service;
 mod tables;
 mod zone;
@@ -28,36 +30,37 @@ use torii_resource::kinds::{
     Dataplane, Mesh, MeshGateway, MeshGatewayRoute, ZoneEgress, ZoneIngress,
 };
 use torii_resource::{Kind as _, Mode, Resource, ResourceKey, Scope, registry};
-use torii_runtime::offload;
+use torii_runtime::blocking_pool;
 use torii_store::View;
 
-use crate::call::Call;
-use crate::page::Selection;
-use crate::plan::require_mesh;
-use crate::problem::{Problem, title};
-use crate::read::{present, stamped};
-use crate::routes::Routes;
-use crate::{json, read, rights, status};
+use crate::authn::request::AuthenticatedRequest;
+use crate::resources::pagination::ListQuery;
+use crate::resources::plan::require_mesh;
+use crate::resources::read::{present, stamped};
+use crate::server::problem::{Problem, title};
+use crate::server::routes::Routes;
+use crate::{authn::authz, resources::read, server::json};
 
 use policies::Policies;
+use torii_api_types::status;
 
 /// A plane as it knows its zones now.
-pub trait Observed: Send + Sync {
+pub trait InsightSnapshot: Send + Sync {
     /// Every zone, with its proxies.
     fn zones(&self) -> Vec<status::ReportedZone>;
 }
 
 /// The plane that is asked for its zones.
 #[derive(Clone)]
-pub struct Observer(pub Arc<dyn Observed>);
+pub struct InsightSource(pub Arc<dyn InsightSnapshot>);
 
-impl fmt::Debug for Observer {
+impl fmt::Debug for InsightSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Observer")
     }
 }
 
-/// The routes; their handlers need an [`Observer`].
+/// The routes; their handlers need an [`InsightSource`].
 pub fn routes() -> Routes {
     const READ: [(Method, Action); 1] = [(Method::GET, Action::ReadStatus)];
     Routes::new()
@@ -142,19 +145,19 @@ pub fn routes() -> Routes {
 
 const CONFIG: [(Method, Action); 1] = [(Method::GET, Action::ReadProxyConfig)];
 
-async fn inside(names: PathNames, call: Call) -> Result<Response, Problem> {
+async fn inside(names: PathNames, call: AuthenticatedRequest) -> Result<Response, Problem> {
     reach_inside(&call, named(&names, "name"), named(&names, "mesh"))
 }
 
 async fn inside_of_zone<K: torii_resource::Kind>(
     Path(name): Path<String>,
-    call: Call,
+    call: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     reach_inside(&call, &name, K::DESCRIPTOR.name)
 }
 
 /// Envoy's admin interface is a socket on the proxy's machine, which obeys nobody else.
-fn reach_inside(call: &Call, name: &str, place: &str) -> Result<Response, Problem> {
+fn reach_inside(call: &AuthenticatedRequest, name: &str, place: &str) -> Result<Response, Problem> {
     call.require(Action::ReadProxyConfig)?;
     let folder = format!("sockets-{name}-{place}");
     Err(Problem::not_allowed(format!(
@@ -172,7 +175,7 @@ struct Scene {
 }
 
 impl Scene {
-    async fn of(call: &Call, observer: &Observer) -> Result<Self, Problem> {
+    async fn of(call: &AuthenticatedRequest, observer: &InsightSource) -> Result<Self, Problem> {
         Ok(Self {
             view: present(call).await?,
             zones: observer.0.zones(),
@@ -193,7 +196,7 @@ struct OverviewList {
 
 /// A whole list, or the page of it that the query asks for.
 fn list(
-    call: &Call,
+    call: &AuthenticatedRequest,
     view: &View,
     total: usize,
     items: Vec<Value>,
@@ -204,7 +207,7 @@ fn list(
     stamped(json::response(StatusCode::OK, &list), view.revision())
 }
 
-fn whole(call: &Call, view: &View, items: Vec<Value>) -> Response {
+fn whole(call: &AuthenticatedRequest, view: &View, items: Vec<Value>) -> Response {
     list(call, view, items.len(), items, None)
 }
 
@@ -221,14 +224,14 @@ fn found(scene: &Scene, key: &ResourceKey) -> Result<Arc<Resource>, Problem> {
 }
 
 async fn dataplanes(
-    Extension(observer): Extension<Observer>,
+    Extension(observer): Extension<InsightSource>,
     names: PathNames,
-    call: Call,
+    call: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let scene = Scene::of(&call, &observer).await?;
     let kind = &Dataplane::DESCRIPTOR;
     let mesh = named(&names, "mesh");
-    let selection = Selection::parse(&call.query, kind, call.uri.path())?;
+    let selection = ListQuery::parse(&call.query, kind, call.uri.path())?;
     let page = if mesh.is_empty() {
         selection.page(scene.view.list(kind.name).map(Arc::as_ref))
     } else {
@@ -248,9 +251,9 @@ async fn dataplanes(
 }
 
 async fn dataplane(
-    Extension(observer): Extension<Observer>,
+    Extension(observer): Extension<InsightSource>,
     names: PathNames,
-    call: Call,
+    call: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let scene = Scene::of(&call, &observer).await?;
     let key = ResourceKey::of::<Dataplane>(named(&names, "mesh"), named(&names, "name"));
@@ -260,7 +263,10 @@ async fn dataplane(
     Ok(json::response(StatusCode::OK, &document))
 }
 
-async fn zones(Extension(observer): Extension<Observer>, call: Call) -> Result<Response, Problem> {
+async fn zones(
+    Extension(observer): Extension<InsightSource>,
+    call: AuthenticatedRequest,
+) -> Result<Response, Problem> {
     let scene = Scene::of(&call, &observer).await?;
     let items = scene.zones.iter();
     let items = items.map(|zone| zone::overview(&scene.view, zone));
@@ -268,9 +274,9 @@ async fn zones(Extension(observer): Extension<Observer>, call: Call) -> Result<R
 }
 
 async fn one_zone(
-    Extension(observer): Extension<Observer>,
+    Extension(observer): Extension<InsightSource>,
     Path(name): Path<String>,
-    call: Call,
+    call: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let scene = Scene::of(&call, &observer).await?;
     let zone = scene.zones.iter().find(|zone| zone.name == name);
@@ -279,18 +285,24 @@ async fn one_zone(
     Ok(json::response(StatusCode::OK, &document))
 }
 
-async fn ingresses(observer: Extension<Observer>, call: Call) -> Result<Response, Problem> {
+async fn ingresses(
+    observer: Extension<InsightSource>,
+    call: AuthenticatedRequest,
+) -> Result<Response, Problem> {
     without_mesh::<ZoneIngress>(&call, &observer, "zoneIngress").await
 }
 
-async fn egresses(observer: Extension<Observer>, call: Call) -> Result<Response, Problem> {
+async fn egresses(
+    observer: Extension<InsightSource>,
+    call: AuthenticatedRequest,
+) -> Result<Response, Problem> {
     without_mesh::<ZoneEgress>(&call, &observer, "zoneEgress").await
 }
 
 /// Proxies that belong to no mesh. Zones of Kuma do not tell how theirs are.
 async fn without_mesh<K: torii_resource::Kind>(
-    call: &Call,
-    observer: &Observer,
+    call: &AuthenticatedRequest,
+    observer: &InsightSource,
     field: &str,
 ) -> Result<Response, Problem> {
     let scene = Scene::of(call, observer).await?;
@@ -300,7 +312,10 @@ async fn without_mesh<K: torii_resource::Kind>(
     Ok(whole(call, &scene.view, items.collect()))
 }
 
-async fn meshes(Extension(observer): Extension<Observer>, call: Call) -> Result<Response, Problem> {
+async fn meshes(
+    Extension(observer): Extension<InsightSource>,
+    call: AuthenticatedRequest,
+) -> Result<Response, Problem> {
     let scene = Scene::of(&call, &observer).await?;
     let proxies = proxy::Proxies::of(&scene.zones);
     let meshes = scene.view.list(Mesh::DESCRIPTOR.name);
@@ -309,9 +324,9 @@ async fn meshes(Extension(observer): Extension<Observer>, call: Call) -> Result<
 }
 
 async fn one_mesh(
-    Extension(observer): Extension<Observer>,
+    Extension(observer): Extension<InsightSource>,
     Path(name): Path<String>,
-    call: Call,
+    call: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let scene = Scene::of(&call, &observer).await?;
     let mesh = found(&scene, &ResourceKey::of::<Mesh>("", &name))?;
@@ -321,9 +336,9 @@ async fn one_mesh(
 }
 
 async fn services(
-    Extension(observer): Extension<Observer>,
+    Extension(observer): Extension<InsightSource>,
     names: PathNames,
-    call: Call,
+    call: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let scene = Scene::of(&call, &observer).await?;
     let proxies = proxy::Proxies::of(&scene.zones);
@@ -340,9 +355,9 @@ async fn services(
 }
 
 async fn one_service(
-    Extension(observer): Extension<Observer>,
+    Extension(observer): Extension<InsightSource>,
     names: PathNames,
-    call: Call,
+    call: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let scene = Scene::of(&call, &observer).await?;
     let mesh = found(&scene, &ResourceKey::of::<Mesh>("", named(&names, "mesh")))?;
@@ -354,11 +369,11 @@ async fn one_service(
 }
 
 /// The proxies that a policy governs.
-async fn of_policy(names: PathNames, call: Call) -> Result<Response, Problem> {
+async fn of_policy(names: PathNames, call: AuthenticatedRequest) -> Result<Response, Problem> {
     let kind = registry::by_plural(named(&names, "kind"));
     let kind = kind.filter(|kind| kind.descriptor.scope == Scope::Mesh);
     let kind = kind.ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
-    rights::read(&call.identity, &kind.descriptor)?;
+    authz::read(&call.identity, &kind.descriptor)?;
     let view = present(&call).await?;
     let (mesh, name) = (named(&names, "mesh"), named(&names, "name"));
     require_mesh(&view, mesh)?;
@@ -377,7 +392,7 @@ async fn of_policy(names: PathNames, call: Call) -> Result<Response, Problem> {
 }
 
 /// The policies that govern a proxy.
-async fn of_proxy(names: PathNames, call: Call) -> Result<Response, Problem> {
+async fn of_proxy(names: PathNames, call: AuthenticatedRequest) -> Result<Response, Problem> {
     let view = present(&call).await?;
     let dataplane = governed(&view, &names)?;
     let found = move || Policies::of(&view, &dataplane.key.mesh).of_proxy(&dataplane);
@@ -386,7 +401,7 @@ async fn of_proxy(names: PathNames, call: Call) -> Result<Response, Problem> {
 
 /// The rules that Kuma's newer policies make for a proxy: none, for they have no effect here. `kumactl` 2.4 asks for them
 /// together with the policies.
-async fn rules(names: PathNames, call: Call) -> Result<Response, Problem> {
+async fn rules(names: PathNames, call: AuthenticatedRequest) -> Result<Response, Problem> {
     governed(&present(&call).await?, &names)?;
     let none: [Value; 0] = [];
     let document = serde_json::json!({"total": 0, "items": none});
@@ -402,11 +417,11 @@ fn governed(view: &View, names: &PathNames) -> Result<Arc<Resource>, Problem> {
 
 /// Looks through a whole mesh, apart from the threads that answer others.
 async fn aside(look: impl FnOnce() -> Value + Send + 'static) -> Result<Value, Problem> {
-    Ok(offload::run(offload::SMALL + 1, look).await?)
+    Ok(blocking_pool::run(blocking_pool::SMALL + 1, look).await?)
 }
 
 /// The Dataplanes that a MeshGateway is served by.
-async fn of_gateway(names: PathNames, call: Call) -> Result<Response, Problem> {
+async fn of_gateway(names: PathNames, call: AuthenticatedRequest) -> Result<Response, Problem> {
     let view = present(&call).await?;
     let key = ResourceKey::of::<MeshGateway>(named(&names, "mesh"), named(&names, "name"));
     require_mesh(&view, &key.mesh)?;

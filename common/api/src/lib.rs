@@ -2,69 +2,31 @@
 //!
 //! [`write`](write::write) is the one door through which users and controllers change the store: authorize, decode,
 //! default, validate, propose. This crate does not know which plane it serves beyond a
-//! [`Mode`](torii_resource::Mode); what only one plane can know comes in through [`Companions`] and extra routes.
+//! [`Mode`](torii_resource::Mode); what only one plane can know comes in through [`AdmissionHooks`] and extra routes.
 
-pub mod addresses;
-mod after;
+pub mod admin;
 mod api;
-pub mod audit;
-mod authenticate;
-mod batch;
-mod call;
-mod cascade;
-pub mod change;
-#[cfg(test)]
-#[path = "../../resource/tests/cost/mod.rs"]
-mod cost;
-mod decode;
-pub mod door;
-pub mod ends;
-mod feed;
-mod index;
+pub mod authn;
 pub mod inspect;
-pub mod issued;
-mod item;
-mod json;
-mod keys;
-mod kri;
-mod lasting;
-pub mod machine;
-pub mod names;
-mod negotiate;
-mod ownership;
-mod page;
-mod past;
-mod plan;
-mod precondition;
-mod probes;
-mod problem;
-pub mod questions;
-mod read;
-mod rights;
-mod router;
-mod routes;
-mod show;
-mod sign;
-pub mod status;
-pub mod token_life;
-mod tokens;
-pub mod upkeep;
-mod way_in;
-pub mod write;
+pub mod resources;
+mod server;
+pub mod tokens;
 
-pub use after::After;
-pub use api::{About, Api, Companions, NoCompanions, PlannedWrite, SecondCopy};
-pub use batch::{AppliedBatch, AppliedDocument};
-pub use call::Call;
-pub use cascade::orphans;
-pub use feed::{FeedChange, FeedLine};
-pub use index::WhoAmI;
-pub use json::response as json_response;
-pub use keys::TokenKeys;
-pub use lasting::{AccessEnded, ended};
-pub use negotiate::NO_PAGE;
-pub use ownership::{AT_GLOBAL, IN_ZONE};
-pub use precondition::Precondition;
-pub use problem::{Parameter, Problem, title};
-pub use router::{router, router_with, routes};
-pub use routes::{RestRoute, Routes};
+pub use admin::index::WhoAmI;
+pub use api::{
+    AdmissionHooks, Api, NoopAdmissionHooks, PlannedWrite, ReplicationBarrier, ServerInfo,
+};
+pub use authn::reauth::{ReauthError, ended};
+pub use authn::request::AuthenticatedRequest;
+pub use resources::batch::{AppliedBatch, AppliedDocument};
+pub use resources::cascade::orphans;
+pub use resources::ownership::{AT_GLOBAL, IN_ZONE};
+pub use resources::precondition::Precondition;
+pub use resources::projected_state::ProjectedState;
+pub use resources::watch::{WatchChange, WatchEvent};
+pub use server::http_errors::NO_PAGE;
+pub use server::json::response as json_response;
+pub use server::problem::{Parameter, Problem, title};
+pub use server::router::{router, router_with, routes};
+pub use server::routes::{RestRoute, Routes};
+pub use tokens::keys::TokenKeys;

@@ -2,6 +2,11 @@
 //!
 //! Checks the request; signing and keys are `torii_auth`'s. Never logs a token.
 
+pub(crate) mod keys;
+pub(crate) mod sign;
+pub mod token_lifecycle;
+pub mod token_records;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -13,10 +18,10 @@ use torii_auth::token::TEN_YEARS;
 use torii_auth::{Action, duration};
 use torii_resource::Violations;
 
-use crate::call::Call;
-use crate::negotiate::{self, RequestRefused};
-use crate::problem::{Problem, title};
-use crate::{rights, sign};
+use crate::authn::authz;
+use crate::authn::request::AuthenticatedRequest;
+use crate::server::http_errors::{self, RequestRejection};
+use crate::server::problem::{Problem, title};
 
 const EMPTY: &str = "cannot be empty";
 const UNPRINTABLE: &str = "must have letters, digits, signs and blanks only, at most 253 of them";
@@ -51,9 +56,9 @@ pub(crate) struct UserRequest {
     valid_for: String,
 }
 
-pub(crate) async fn dataplane(call: Call) -> Response {
+pub(crate) async fn dataplane(call: AuthenticatedRequest) -> Response {
     answer(&call, async {
-        rights::check(&call.identity, Action::GenerateDataplaneToken)?;
+        authz::check(&call.identity, Action::GenerateDataplaneToken)?;
         let Some(request) = parsed::<DataplaneRequest>(&call) else {
             return Ok(None);
         };
@@ -81,9 +86,9 @@ pub(crate) async fn dataplane(call: Call) -> Response {
     .await
 }
 
-pub(crate) async fn zone(call: Call) -> Response {
+pub(crate) async fn zone(call: AuthenticatedRequest) -> Response {
     answer(&call, async {
-        rights::check(&call.identity, Action::GenerateZoneToken)?;
+        authz::check(&call.identity, Action::GenerateZoneToken)?;
         let Some(request) = parsed::<ZoneRequest>(&call) else {
             return Ok(None);
         };
@@ -103,9 +108,9 @@ pub(crate) async fn zone(call: Call) -> Response {
     .await
 }
 
-pub(crate) async fn user(call: Call) -> Response {
+pub(crate) async fn user(call: AuthenticatedRequest) -> Response {
     answer(&call, async {
-        rights::check(&call.identity, Action::GenerateUserToken)?;
+        authz::check(&call.identity, Action::GenerateUserToken)?;
         let Some(request) = parsed::<UserRequest>(&call) else {
             return Ok(None);
         };
@@ -124,14 +129,14 @@ pub(crate) async fn user(call: Call) -> Response {
 
 /// `None` from `issue` is a body that is not JSON: 400 without a body, as recorded.
 async fn answer(
-    call: &Call,
+    call: &AuthenticatedRequest,
     issue: impl Future<Output = Result<Option<String>, Problem>>,
 ) -> Response {
     if call.method != Method::POST {
-        return negotiate::no_method("POST");
+        return http_errors::no_method("POST");
     }
-    let issued = match negotiate::require_json(&call.headers) {
-        Ok(()) => issue.await.map_err(RequestRefused::from),
+    let issued = match http_errors::require_json(&call.headers) {
+        Ok(()) => issue.await.map_err(RequestRejection::from),
         Err(refused) => Err(refused),
     };
     match issued {
@@ -146,7 +151,7 @@ async fn answer(
     }
 }
 
-fn parsed<T: DeserializeOwned>(call: &Call) -> Option<T> {
+fn parsed<T: DeserializeOwned>(call: &AuthenticatedRequest) -> Option<T> {
     serde_json::from_slice(&call.body).ok()
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use torii_resource::kinds::Secret;
 use torii_resource::{Resource, ResourceKey};
 
-use crate::keys::{Family, KeyError, PublicKey, Role, SigningKey};
+use crate::keys::{KeyError, KeySecretRole, PublicKey, SigningKey, TokenFamily};
 
 /// Missing signing key; the words are Kuma's, which its clients print (recorded 2.13.9).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,11 +19,13 @@ pub struct NoSigningKey {
 }
 
 impl NoSigningKey {
-    pub(crate) fn new(family: &Family, kid: u64) -> Self {
+    pub(crate) fn new(family: &TokenFamily, kid: u64) -> Self {
         let key = family.signing_key(kid);
         let holder = match family {
-            Family::User | Family::Zone => format!("GlobalSecret of name \"{}\"", key.name),
-            Family::Dataplane { mesh } => {
+            TokenFamily::User | TokenFamily::Zone => {
+                format!("GlobalSecret of name \"{}\"", key.name)
+            }
+            TokenFamily::Dataplane { mesh } => {
                 format!("Secret of name \"{}\" in mesh \"{mesh}\"", key.name)
             }
         };
@@ -53,15 +55,15 @@ struct FamilyKeys {
 /// Every key and revocation list, by family. Immutable; a clone shares the keys.
 #[derive(Clone, Debug, Default)]
 pub struct KeyRing {
-    families: BTreeMap<Family, Arc<FamilyKeys>>,
+    families: BTreeMap<TokenFamily, Arc<FamilyKeys>>,
 }
 
 impl KeyRing {
     /// Reads all keys among these resources; others are passed over. Bad ones go to [`problems`](Self::problems).
     pub fn from_resources<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Self {
-        let mut families: BTreeMap<Family, FamilyKeys> = BTreeMap::new();
+        let mut families: BTreeMap<TokenFamily, FamilyKeys> = BTreeMap::new();
         for resource in resources {
-            let Some((family, role)) = Family::of_resource(&resource.key) else {
+            let Some((family, role)) = TokenFamily::of_resource(&resource.key) else {
                 continue;
             };
             let keys = families.entry(family.clone()).or_default();
@@ -84,7 +86,7 @@ impl KeyRing {
     /// slow to read, stay.
     pub fn replace<'a>(
         &mut self,
-        family: &Family,
+        family: &TokenFamily,
         resources: impl IntoIterator<Item = &'a Resource>,
     ) {
         let mut read = Self::from_resources(resources);
@@ -103,7 +105,10 @@ impl KeyRing {
     ///
     /// # Errors
     /// When there is none, as for zone tokens in a zone that follows a global.
-    pub fn signing_key(&self, family: &Family) -> Result<(u64, Arc<SigningKey>), NoSigningKey> {
+    pub fn signing_key(
+        &self,
+        family: &TokenFamily,
+    ) -> Result<(u64, Arc<SigningKey>), NoSigningKey> {
         self.families
             .get(family)
             .and_then(|keys| keys.sign.last_key_value())
@@ -112,7 +117,7 @@ impl KeyRing {
     }
 
     /// The key that verifies tokens with this serial.
-    pub fn public_key(&self, family: &Family, serial: u64) -> Option<&PublicKey> {
+    pub fn public_key(&self, family: &TokenFamily, serial: u64) -> Option<&PublicKey> {
         let (key, _) = self.families.get(family)?.verify.get(&serial)?;
         Some(key)
     }
@@ -122,7 +127,7 @@ impl KeyRing {
         self.families
             .iter()
             .filter_map(move |(family, keys)| match family {
-                Family::Dataplane { mesh } if keys.verify.contains_key(&serial) => {
+                TokenFamily::Dataplane { mesh } if keys.verify.contains_key(&serial) => {
                     Some(mesh.as_str())
                 }
                 _ => None,
@@ -130,7 +135,7 @@ impl KeyRing {
     }
 
     /// Whether a token id is on the family's revocation list.
-    pub fn is_revoked(&self, family: &Family, token_id: &str) -> bool {
+    pub fn is_revoked(&self, family: &TokenFamily, token_id: &str) -> bool {
         self.families
             .get(family)
             .is_some_and(|keys| keys.revoked.contains(token_id))
@@ -138,14 +143,19 @@ impl KeyRing {
 }
 
 impl FamilyKeys {
-    fn take(&mut self, family: &Family, role: &Role, resource: &Resource) -> Result<(), String> {
+    fn take(
+        &mut self,
+        family: &TokenFamily,
+        role: &KeySecretRole,
+        resource: &Resource,
+    ) -> Result<(), String> {
         let secret = resource
             .decode::<Secret>()
             .map_err(|_| "its spec is not a secret".to_owned())?;
         let data = secret.data.unwrap_or_default();
         let text = |error: KeyError| error.to_string();
         match role {
-            Role::Revocations => {
+            KeySecretRole::Revocations => {
                 let list =
                     std::str::from_utf8(&data).map_err(|_| "its data is not text".to_owned())?;
                 self.revoked.extend(
@@ -155,14 +165,14 @@ impl FamilyKeys {
                         .map(str::to_owned),
                 );
             }
-            Role::Public(serial) => {
+            KeySecretRole::Public(serial) => {
                 let canonical = family
                     .public_key(*serial)
                     .is_some_and(|key| key == resource.key);
                 let key = PublicKey::from_bytes(&data).map_err(text)?;
                 insert(&mut self.verify, *serial, key, canonical);
             }
-            Role::Signing(serial) => {
+            KeySecretRole::Signing(serial) => {
                 let canonical = family.signing_key(*serial) == resource.key;
                 let key = SigningKey::from_bytes(&data).map_err(text)?;
                 let public = key.public().map_err(text)?;

@@ -36,7 +36,7 @@ pub enum KeyError {
 
 /// Family of tokens that a key signs; each has its own secrets.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Family {
+pub enum TokenFamily {
     /// Tokens of users, in GlobalSecrets that never leave the control plane.
     User,
     /// Tokens of zones: private keys at the global, public ones in zones.
@@ -51,7 +51,7 @@ pub enum Family {
 
 /// Role of a secret for the tokens.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Role {
+pub enum KeySecretRole {
     /// A private key with this serial.
     Signing(u64),
     /// A public key with this serial.
@@ -63,7 +63,7 @@ pub enum Role {
 /// Serials from here on are for keys that a zone makes itself: tokens of data planes that are good in that zone only.
 pub const OF_ZONES: u64 = 1_000_000;
 
-impl Family {
+impl TokenFamily {
     fn signing_prefix(&self) -> String {
         match self {
             Self::User => "user-token-signing-key".to_owned(),
@@ -128,7 +128,7 @@ impl Family {
 
     /// Family and role of the key or revocation list that this resource holds, judged by its key alone. `None`: it has nothing
     /// to do with tokens.
-    pub fn of_resource(key: &ResourceKey) -> Option<(Self, Role)> {
+    pub fn of_resource(key: &ResourceKey) -> Option<(Self, KeySecretRole)> {
         let candidates = match key.kind.as_str() {
             name if name == GlobalSecret::DESCRIPTOR.name => vec![Self::User, Self::Zone],
             name if name == Secret::DESCRIPTOR.name => vec![Self::Dataplane {
@@ -142,14 +142,14 @@ impl Family {
         })
     }
 
-    fn role_of(&self, name: &str) -> Option<Role> {
+    fn role_of(&self, name: &str) -> Option<KeySecretRole> {
         if name == self.revocations_name() || self.own_revocations_name().as_deref() == Some(name) {
-            return Some(Role::Revocations);
+            return Some(KeySecretRole::Revocations);
         }
         if let Some(serial) = serial_after(name, &self.signing_prefix()) {
-            return Some(Role::Signing(serial));
+            return Some(KeySecretRole::Signing(serial));
         }
-        serial_after(name, &self.public_prefix()?).map(Role::Public)
+        serial_after(name, &self.public_prefix()?).map(KeySecretRole::Public)
     }
 }
 

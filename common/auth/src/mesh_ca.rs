@@ -14,8 +14,8 @@ use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-pub use builtin::{Pair, make};
-pub use issue::{IssuedToProxy, ProxyCertificateRequest};
+pub use builtin::{CaKeyPair, make};
+pub use issue::{ProxyCertificateRequest, WorkloadCertificate};
 
 use crate::tls::{certificates_from_pem, key_from_pem};
 use key::CaKey;

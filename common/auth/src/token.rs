@@ -17,8 +17,8 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::keyring::{KeyRing, NoSigningKey};
-use crate::keys::{Family, SigningKey};
-use crate::proof::Credential;
+use crate::keys::{SigningKey, TokenFamily};
+use crate::principal::Credential;
 
 pub use self::claims::{Claims, DataplaneClaims, NodeClaims, UserClaims, ZoneClaims, ZoneScope};
 pub use self::error::{TokenError, TokenKind};
@@ -104,7 +104,7 @@ impl KeyRing {
 /// # Errors
 /// What is wrong with it and what to do, without any of it.
 pub fn verify_user(token: &str, ring: &KeyRing, now: Timestamp) -> Result<UserClaims, TokenError> {
-    verify(token, ring, &Family::User, now)
+    verify(token, ring, &TokenFamily::User, now)
 }
 
 /// Verifies a zone's token. Whose it must be and for what is the caller's to check: [`ZoneClaims::check`].
@@ -112,7 +112,7 @@ pub fn verify_user(token: &str, ring: &KeyRing, now: Timestamp) -> Result<UserCl
 /// # Errors
 /// What is wrong with it and what to do, without any of it.
 pub fn verify_zone(token: &str, ring: &KeyRing, now: Timestamp) -> Result<ZoneClaims, TokenError> {
-    verify(token, ring, &Family::Zone, now)
+    verify(token, ring, &TokenFamily::Zone, now)
 }
 
 /// Verifies a data plane's token with the keys of `mesh`, the mesh of the proxy's resource. Which proxy it must be is
@@ -126,7 +126,7 @@ pub fn verify_dataplane(
     ring: &KeyRing,
     now: Timestamp,
 ) -> Result<DataplaneClaims, TokenError> {
-    let family = Family::Dataplane {
+    let family = TokenFamily::Dataplane {
         mesh: mesh.to_owned(),
     };
     verify(token, ring, &family, now)
@@ -137,7 +137,7 @@ pub fn verify_dataplane(
 /// # Errors
 /// What is wrong with it and what to do, without any of it.
 pub fn verify_node(token: &str, ring: &KeyRing, now: Timestamp) -> Result<NodeClaims, TokenError> {
-    verify(token, ring, &Family::User, now)
+    verify(token, ring, &TokenFamily::User, now)
 }
 
 /// The id of a token, by which it can be revoked. Not verified.
@@ -201,7 +201,7 @@ pub fn read_node(token: &str) -> Result<NodeClaims, TokenError> {
 fn verify<C: Claims>(
     token: &str,
     ring: &KeyRing,
-    family: &Family,
+    family: &TokenFamily,
     now: Timestamp,
 ) -> Result<C, TokenError> {
     verified(token, ring, family, now).map(|(claims, _)| claims)
@@ -211,7 +211,7 @@ fn verify<C: Claims>(
 pub(crate) fn verified<C: Claims>(
     token: &str,
     ring: &KeyRing,
-    family: &Family,
+    family: &TokenFamily,
     now: Timestamp,
 ) -> Result<(C, Credential), TokenError> {
     let kind = C::KIND;

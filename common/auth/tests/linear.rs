@@ -2,9 +2,6 @@
 
 #![expect(clippy::unwrap_used, reason = "tests, their functions included")]
 
-#[path = "../../resource/tests/cost/mod.rs"]
-mod cost;
-
 use std::sync::LazyLock;
 
 use base64::Engine as _;
@@ -13,19 +10,24 @@ use jiff::Timestamp;
 use rcgen::string::Ia5String;
 use rcgen::{CertificateParams, CustomExtension, DnType, KeyPair, SanType};
 
-use torii_auth::keys::{Family, SigningKey};
+use torii_auth::keys::{SigningKey, TokenFamily};
 use torii_auth::tls::{CertificateInfo, certificates_from_pem};
-use torii_auth::{DataplaneToken, KeyRing, Proof, bearer_or_raw};
+use torii_auth::{DataplaneToken, KeyRing, Principal, bearer_or_raw};
 use torii_resource::Resource;
 use torii_resource::kinds::GlobalSecret;
 
-use cost::{Bounds, Shape, filled, numbered};
+use torii_complexity::{Bounds, Shape, filled, numbered};
 
 /// With key 1 of everybody.
 static RING: LazyLock<KeyRing> = LazyLock::new(|| {
     let mesh = "default".to_owned();
     let pem = SigningKey::generate().unwrap().to_pem().unwrap();
-    let secrets = [Family::User, Family::Zone, Family::Dataplane { mesh }].map(|family| {
+    let secrets = [
+        TokenFamily::User,
+        TokenFamily::Zone,
+        TokenFamily::Dataplane { mesh },
+    ]
+    .map(|family| {
         let data = Some(pem.clone().into_bytes());
         let spec = torii_proto::kuma::system::v1alpha1::Secret { data };
         let mut secret = Resource::new::<GlobalSecret>("", "any", &spec);
@@ -118,8 +120,8 @@ fn tokens_cost_what_they_are_long() {
     bounds.hold("tokens", TOKENS, |text| {
         let (token, now) = (bearer_or_raw(text), Timestamp::UNIX_EPOCH);
         let refused = [
-            Proof::user(token, &RING, now).err(),
-            Proof::zone(token, "east", &RING, now).err(),
+            Principal::user(token, &RING, now).err(),
+            Principal::zone(token, "east", &RING, now).err(),
             DataplaneToken::verify(token, &RING, now).err(),
         ];
         let errors = refused.iter().flatten();
@@ -135,7 +137,7 @@ fn a_token_that_is_too_long_is_not_read() {
     // Made at its first use.
     LazyLock::force(&RING);
     let info = allocation_counter::measure(|| {
-        assert!(Proof::user(&text, &RING, Timestamp::UNIX_EPOCH).is_err());
+        assert!(Principal::user(&text, &RING, Timestamp::UNIX_EPOCH).is_err());
         assert!(DataplaneToken::verify(&text, &RING, Timestamp::UNIX_EPOCH).is_err());
     });
     assert!(info.bytes_total < 4096, "{info:?}");

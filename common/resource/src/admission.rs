@@ -6,12 +6,12 @@ use std::fmt;
 
 use bytes::Bytes;
 
+use crate::compact_map::CompactMap;
 use crate::format::ParsedResource;
 use crate::kind::{AdmissionContext, Mode};
 use crate::meta::Resource;
-use crate::text_map::TextMap;
 use crate::violation::Violations;
-use crate::{labels, name, private};
+use crate::{labels, name, redact};
 
 /// Largest encoded spec, in bytes: with its metadata it fits into one command of a store, and into one message to a zone
 /// (10 MiB, kds §1.1).
@@ -21,7 +21,7 @@ pub const MAX_SPEC: usize = 7 << 20;
 #[derive(Clone, PartialEq, Eq)]
 pub struct Admitted {
     /// Given and computed labels.
-    pub labels: TextMap,
+    pub labels: CompactMap,
     /// The spec with its defaults, in its one encoding.
     pub spec: Bytes,
 }
@@ -98,7 +98,7 @@ pub fn admit(
 /// A document that its writer has read without the right to see keys would destroy them.
 fn masked(parsed: &ParsedResource) -> Violations {
     let mut violations = Violations::new();
-    for place in private::in_spec(parsed.kind, &parsed.spec).masks {
+    for place in redact::in_spec(parsed.kind, &parsed.spec).masks {
         violations.add(
             place,
             "is masked: the document was read by a user who may not see private keys; read it as an admin, or name a Secret",

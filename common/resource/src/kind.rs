@@ -4,7 +4,7 @@ use std::fmt;
 
 use prost::Message;
 
-use crate::kinds::carried;
+use crate::kinds::opaque;
 use crate::policy::{PolicyEntry, PolicyKind};
 use crate::violation::Violations;
 
@@ -201,7 +201,7 @@ pub type ComputedLabels = Vec<(&'static str, String)>;
 
 /// Judgement of a spec that somebody writes.
 #[derive(Clone)]
-pub struct JudgedSpec {
+pub struct ValidatedSpec {
     /// Violations of Kuma's rules (see [`Kind::validate`]).
     pub violations: Violations,
     /// Violations that only REST and CLI refuse (see [`Kind::validate_strict`]).
@@ -212,7 +212,7 @@ pub struct JudgedSpec {
     pub spec: Vec<u8>,
 }
 
-impl JudgedSpec {
+impl ValidatedSpec {
     /// Judges a spec with one read for everything that is asked of it.
     fn of<K: Kind>(
         spec: &[u8],
@@ -234,7 +234,7 @@ impl JudgedSpec {
     }
 }
 
-impl fmt::Debug for JudgedSpec {
+impl fmt::Debug for ValidatedSpec {
     /// Without the spec: it may be a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("JudgedSpec")
@@ -246,7 +246,7 @@ impl fmt::Debug for JudgedSpec {
     }
 }
 
-type Judge = fn(&[u8], &AdmissionContext<'_>) -> Result<JudgedSpec, prost::DecodeError>;
+type Judge = fn(&[u8], &AdmissionContext<'_>) -> Result<ValidatedSpec, prost::DecodeError>;
 
 /// A kind without its type, for code that serves all kinds alike.
 #[derive(Clone, Copy, Debug)]
@@ -268,7 +268,7 @@ enum Rules {
         normalize: fn(&[u8]) -> Result<Vec<u8>, prost::DecodeError>,
     },
     /// By their shape; nothing is changed.
-    Carried(&'static [carried::Field]),
+    Carried(&'static [opaque::Field]),
 }
 
 impl KindEntry {
@@ -278,7 +278,7 @@ impl KindEntry {
             descriptor: K::DESCRIPTOR,
             policy: None,
             rules: Rules::Message {
-                judge: JudgedSpec::of::<K>,
+                judge: ValidatedSpec::of::<K>,
                 warnings: |spec| Ok(K::warnings(&K::Spec::decode(spec)?)),
                 normalize: |spec| Ok(K::Spec::decode(spec)?.encode_to_vec()),
             },
@@ -293,7 +293,7 @@ impl KindEntry {
     }
 
     /// The entry of a kind that is only stored and passed on, with the fields that its specs may have.
-    pub(crate) const fn carried(descriptor: Descriptor, fields: &'static [carried::Field]) -> Self {
+    pub(crate) const fn carried(descriptor: Descriptor, fields: &'static [opaque::Field]) -> Self {
         Self {
             descriptor,
             policy: None,
@@ -303,7 +303,7 @@ impl KindEntry {
 
     /// Whether this is a carried kind that configures proxies, so that somebody may expect an effect here.
     pub fn is_carried_policy(&self) -> bool {
-        matches!(self.rules, Rules::Carried(fields) if carried::selects_proxies(fields))
+        matches!(self.rules, Rules::Carried(fields) if opaque::selects_proxies(fields))
     }
 
     /// Validates an encoded spec and completes it.
@@ -314,11 +314,11 @@ impl KindEntry {
         &self,
         spec: &[u8],
         context: &AdmissionContext<'_>,
-    ) -> Result<JudgedSpec, prost::DecodeError> {
+    ) -> Result<ValidatedSpec, prost::DecodeError> {
         match self.rules {
             Rules::Message { judge, .. } => judge(spec, context),
-            Rules::Carried(fields) => Ok(JudgedSpec {
-                violations: carried::check(fields, spec),
+            Rules::Carried(fields) => Ok(ValidatedSpec {
+                violations: opaque::check(fields, spec),
                 strict: Violations::new(),
                 labels: Vec::new(),
                 spec: spec.to_vec(),

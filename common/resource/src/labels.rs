@@ -5,15 +5,15 @@
 
 use std::collections::BTreeMap;
 
+use crate::compact_map::CompactMap;
 use crate::kind::{ComputedLabels, Descriptor, KindEntry, Mode, Scope};
 use crate::kinds::Dataplane;
 use crate::meta::{ResourceKey, label};
-use crate::text_map::TextMap;
 use crate::violation::Violations;
-use crate::{audience, kind::Kind as _, name, tunnel};
+use crate::{kind::Kind as _, name, tunnel, zone_scope};
 
 /// All labels of a resource.
-pub type Labels = TextMap;
+pub type Labels = CompactMap;
 
 /// Values of [`label::ORIGIN`].
 pub const ORIGIN_GLOBAL: &str = "global";
@@ -44,7 +44,12 @@ const MADE: [&str; 5] = [
 /// Adds a warning for each label that looks like one of Torii's and is none: misspelt, it would do nothing without a word.
 pub(crate) fn warn_of_unknown(given: &Labels, warnings: &mut Violations) {
     for (label, _) in given {
-        if label.starts_with("torii.io/") && !WRITTEN.contains(&label) && !MADE.contains(&label) {
+        let is_legacy = tunnel::LEGACY_LABELS.iter().any(|(name, _)| *name == label);
+        if label.starts_with("torii.io/")
+            && !is_legacy
+            && !WRITTEN.contains(&label)
+            && !MADE.contains(&label)
+        {
             let known = WRITTEN.join(", ");
             let reason = format!("Torii has no such label, so it has no effect: there are {known}");
             warnings.add(field(label), reason);
@@ -64,7 +69,7 @@ pub fn check(
         check_syntax(label, value, &mut violations);
     }
     if let Some(value) = given.get(label::ZONES)
-        && let Err(reason) = audience::check(descriptor, mode, value)
+        && let Err(reason) = zone_scope::check(descriptor, mode, value)
     {
         violations.add(field(label::ZONES), reason);
     }

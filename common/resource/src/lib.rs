@@ -4,7 +4,7 @@
 //! [`registry`]; store, sync, API and CLI take everything else from its [`Descriptor`].
 
 pub mod admission;
-pub mod audience;
+mod compact_map;
 pub mod defaults;
 pub mod duration;
 pub mod format;
@@ -16,24 +16,26 @@ pub mod labels;
 pub mod mesh_ca;
 pub mod meta;
 pub mod name;
+mod outcome;
 pub mod policy;
-pub mod private;
 pub mod re2;
+pub mod redact;
 pub mod registry;
-mod rules;
-pub mod secret_use;
+pub mod secret_refs;
 pub mod tags;
-mod text_map;
 pub mod tunnel;
+mod validation;
 pub mod violation;
+pub mod zone_scope;
 
 pub use admission::{Admitted, admit};
-pub use audience::Audience;
+pub use compact_map::{CompactMap, CompactMapIter};
 pub use format::{Document, DocumentFormat, FormatError, ParsedResource};
 pub use kind::{
-    Access, AdmissionContext, ComputedLabels, Descriptor, JudgedSpec, Kind, KindEntry, Mode, Scope,
-    SyncFlags,
+    Access, AdmissionContext, ComputedLabels, Descriptor, Kind, KindEntry, Mode, Scope, SyncFlags,
+    ValidatedSpec,
 };
 pub use meta::{KindName, Resource, ResourceKey, Revision, Stamp};
-pub use text_map::{TextMap, TextMapIter};
+pub use outcome::Outcome;
 pub use violation::{Violation, Violations};
+pub use zone_scope::ZoneSelection;

@@ -11,10 +11,10 @@ use base64::engine::general_purpose::STANDARD;
 use prost_types::Struct;
 use torii_proto::kuma::mesh::v1alpha1::{CertificateAuthorityBackend, Mesh as Spec};
 
-use crate::format::open;
+use crate::format::proto_struct;
 use crate::kinds::Secret;
 use crate::meta::ResourceKey;
-use crate::rules::{CANNOT_BE_EMPTY, is_lower_dns_name, is_simple_duration, simple_duration};
+use crate::validation::{CANNOT_BE_EMPTY, is_lower_dns_name, is_simple_duration, simple_duration};
 use crate::violation::Violations;
 
 /// Types of backend that this control plane can be.
@@ -32,14 +32,14 @@ const BITS: [u32; 3] = [2048, 3072, 4096];
 
 /// Place of a certificate or key of an authority.
 #[derive(Clone, PartialEq, Eq)]
-pub enum Source {
+pub enum CaDataSource {
     /// In this Secret.
     Secret(ResourceKey),
     /// In the Mesh itself.
     Inline(Vec<u8>),
 }
 
-impl fmt::Debug for Source {
+impl fmt::Debug for CaDataSource {
     /// Without what is inline: it may be a key.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -49,7 +49,7 @@ impl fmt::Debug for Source {
     }
 }
 
-impl fmt::Display for Source {
+impl fmt::Display for CaDataSource {
     /// `Secret default/ca-cert`, or that it is inline.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -61,7 +61,7 @@ impl fmt::Display for Source {
 
 /// Settings with which a builtin authority is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Builtin {
+pub struct BuiltinCaConfig {
     /// Bits of its RSA key.
     pub bits: u32,
     /// Validity of its certificate.
@@ -70,13 +70,13 @@ pub struct Builtin {
 
 /// A certificate authority of a Mesh.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Authority {
+pub struct CaBackend {
     /// Set when the control plane makes certificate and key itself.
-    pub builtin: Option<Builtin>,
+    pub builtin: Option<BuiltinCaConfig>,
     /// PEM of the certificate, for a provided one possibly of a chain: the first signs, all are trusted.
-    pub certificate: Source,
+    pub certificate: CaDataSource,
     /// PEM of the private key.
-    pub key: Source,
+    pub key: CaDataSource,
 }
 
 /// The backend that signs for the mesh's proxies; `None`: the mesh has no mTLS.
@@ -102,7 +102,7 @@ pub fn authority(
     mesh: &str,
     index: usize,
     backend: &CertificateAuthorityBackend,
-) -> Result<Authority, Violations> {
+) -> Result<CaBackend, Violations> {
     let path = format!("mtls.backends[{index}]");
     let mut violations = Violations::new();
     let found = match backend.r#type.as_str() {
@@ -148,8 +148,8 @@ pub fn secrets(mesh: &str, backend: &CertificateAuthorityBackend) -> Vec<Resourc
     [authority.certificate, authority.key]
         .into_iter()
         .filter_map(|source| match source {
-            Source::Secret(key) => Some(key),
-            Source::Inline(_) => None,
+            CaDataSource::Secret(key) => Some(key),
+            CaDataSource::Inline(_) => None,
         })
         .collect()
 }
@@ -169,7 +169,7 @@ fn builtin(
     path: &str,
     backend: &CertificateAuthorityBackend,
     violations: &mut Violations,
-) -> Option<Authority> {
+) -> Option<CaBackend> {
     let path = format!("{path}.conf");
     let name = |what: &str| format!("{mesh}.ca-builtin-{what}-{}", backend.name);
     if !is_lower_dns_name(&name("cert")) {
@@ -182,9 +182,9 @@ fn builtin(
             ),
         );
     }
-    let settings = open::object(backend.conf.as_ref(), "caCert").and_then(|ca| {
-        let bits = open::unsigned(ca, "RSAbits");
-        let expiration = open::text(ca, "expiration");
+    let settings = proto_struct::object(backend.conf.as_ref(), "caCert").and_then(|ca| {
+        let bits = proto_struct::unsigned(ca, "RSAbits");
+        let expiration = proto_struct::text(ca, "expiration");
         bits.and_then(|bits| Ok((bits, expiration?)))
             .map_err(|reason| format!("caCert.{reason}"))
     });
@@ -214,9 +214,9 @@ fn builtin(
             "has to be a number and one of y, w, d, h, m, s, ms, longer than 0 and at most 100y",
         );
     }
-    let source = |what| Source::Secret(ResourceKey::of::<Secret>(mesh, &name(what)));
-    Some(Authority {
-        builtin: Some(Builtin {
+    let source = |what| CaDataSource::Secret(ResourceKey::of::<Secret>(mesh, &name(what)));
+    Some(CaBackend {
+        builtin: Some(BuiltinCaConfig {
             bits,
             validity: validity?,
         }),
@@ -230,10 +230,10 @@ fn provided(
     path: &str,
     backend: &CertificateAuthorityBackend,
     violations: &mut Violations,
-) -> Option<Authority> {
+) -> Option<CaBackend> {
     let mut read = |name: &str| {
         let path = format!("{path}.conf.{name}");
-        match open::object(backend.conf.as_ref(), name) {
+        match proto_struct::object(backend.conf.as_ref(), name) {
             Ok(Some(object)) => source(mesh, object)
                 .map_err(|(field, reason)| violations.add(format!("{path}{field}"), reason))
                 .ok(),
@@ -248,7 +248,7 @@ fn provided(
         }
     };
     let (certificate, key) = (read("cert"), read("key"));
-    Some(Authority {
+    Some(CaBackend {
         builtin: None,
         certificate: certificate?,
         key: key?,
@@ -256,23 +256,25 @@ fn provided(
 }
 
 /// A data source as an open object; or which field of it is wrong, and why.
-fn source(mesh: &str, object: &Struct) -> Result<Source, (&'static str, String)> {
-    let text = |field| open::text(Some(object), field).map_err(|reason| ("", reason));
+fn source(mesh: &str, object: &Struct) -> Result<CaDataSource, (&'static str, String)> {
+    let text = |field| proto_struct::text(Some(object), field).map_err(|reason| ("", reason));
     let has = |field: &str| object.fields.contains_key(field);
     if has("secret") {
         return match text("secret")? {
             "" => Err((".secret", CANNOT_BE_EMPTY.to_owned())),
-            name => Ok(Source::Secret(ResourceKey::of::<Secret>(mesh, name))),
+            name => Ok(CaDataSource::Secret(ResourceKey::of::<Secret>(mesh, name))),
         };
     }
     if has("inlineString") {
-        return Ok(Source::Inline(text("inlineString")?.as_bytes().to_vec()));
+        return Ok(CaDataSource::Inline(
+            text("inlineString")?.as_bytes().to_vec(),
+        ));
     }
     if has("inline") {
         let encoded: String = text("inline")?.split_whitespace().collect();
         return match STANDARD.decode(encoded) {
             Ok(data) if data.is_empty() => Err((".inline", CANNOT_BE_EMPTY.to_owned())),
-            Ok(data) => Ok(Source::Inline(data)),
+            Ok(data) => Ok(CaDataSource::Inline(data)),
             Err(_) => Err((".inline", "must be base64".to_owned())),
         };
     }

@@ -8,8 +8,8 @@ use jiff::Timestamp;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
+use crate::compact_map::CompactMap;
 use crate::kind::Kind;
-use crate::text_map::TextMap;
 
 /// Number of a committed batch of changes: grows by one with every applied batch, starts at 1. 0 = nothing yet.
 #[derive(
@@ -119,7 +119,7 @@ pub struct Resource {
     /// Identity.
     pub key: ResourceKey,
     /// All labels, Kuma's own (`kuma.io/…`) included.
-    pub labels: TextMap,
+    pub labels: CompactMap,
     /// The spec message of the kind, deterministically encoded.
     pub spec: Bytes,
     /// Creation. For a synced resource: the creation at its origin.

@@ -22,7 +22,7 @@ use crate::meta::{Resource, ResourceKey, Revision, Stamp};
 use crate::tags::{ANY, SERVICE, TagRank, TagSet, Tags, match_rank};
 
 pub use any::{AnyPolicy, PolicyEntry};
-pub use kind::{ConnectionPolicy, PolicyKind, ProxyPolicy, Side, governs};
+pub use kind::{AttachmentPoint, ConnectionPolicy, PolicyKind, ProxyPolicy, governs};
 pub(crate) use kind::{connection_policy, proxy_policy};
 
 /// A stored policy with its spec decoded.

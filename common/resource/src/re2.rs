@@ -7,7 +7,7 @@
 //! not. Nothing is matched here.
 
 mod latin1;
-mod normal;
+mod normalize;
 #[cfg(test)]
 mod tests;
 
@@ -45,7 +45,7 @@ pub fn check(pattern: &str) -> Result<(), String> {
     if pattern.len() > MAX_PATTERN {
         return Err(format!("it is longer than {MAX_PATTERN} bytes"));
     }
-    let normal = normal::rewrite(pattern)?;
+    let normal = normalize::rewrite(pattern)?;
     let ast = Parser::new().parse(&normal).map_err(|error| {
         let shown = cut(pattern.to_owned(), MAX_SHOWN);
         format!("{} in {shown:?}", error.kind())
@@ -63,7 +63,7 @@ pub fn check(pattern: &str) -> Result<(), String> {
 /// # Errors
 /// The reason, for the user. A pattern that passes [`check`] has none, save for one that is too large there only.
 pub fn whole_text(pattern: &str) -> Result<String, String> {
-    let normal = normal::rewrite(&latin1(pattern))?;
+    let normal = normalize::rewrite(&latin1(pattern))?;
     Ok(format!(r"\A(?:{})\z", latin1::ascii_classes(&normal)))
 }
 

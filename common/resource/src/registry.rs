@@ -2,7 +2,7 @@
 
 use crate::format::proto_json::nearest;
 use crate::kind::{Access, KindEntry, SyncFlags};
-use crate::kinds::{self, carried};
+use crate::kinds::{self, opaque};
 
 /// Every kind that this build knows, in order of name.
 pub const KINDS: &[KindEntry] = &[
@@ -13,134 +13,134 @@ pub const KINDS: &[KindEntry] = &[
     KindEntry::policy::<kinds::FaultInjection>(),
     KindEntry::of::<kinds::GlobalSecret>(),
     KindEntry::policy::<kinds::HealthCheck>(),
-    carried::global(
+    opaque::global(
         "HostnameGenerator",
         "hostnamegenerators",
         &["hg"],
-        carried::HOSTNAME_GENERATOR,
+        opaque::HOSTNAME_GENERATOR,
     ),
     KindEntry::of::<kinds::Mesh>(),
-    carried::policy(
+    opaque::policy(
         "MeshAccessLog",
         "meshaccesslogs",
         &["mal"],
-        carried::BOTH_WAYS,
+        opaque::BOTH_WAYS,
     ),
-    carried::policy(
+    opaque::policy(
         "MeshCircuitBreaker",
         "meshcircuitbreakers",
         &["mcb"],
-        carried::BOTH_WAYS,
+        opaque::BOTH_WAYS,
     ),
-    carried::in_mesh(
+    opaque::in_mesh(
         "MeshExternalService",
         "meshexternalservices",
         &["extsvc"],
         SyncFlags::BOTH,
-        carried::EXTERNAL_SERVICE,
+        opaque::EXTERNAL_SERVICE,
     ),
-    carried::policy(
+    opaque::policy(
         "MeshFaultInjection",
         "meshfaultinjections",
         &["mfi"],
-        carried::BOTH_WAYS,
+        opaque::BOTH_WAYS,
     ),
     KindEntry::of::<kinds::MeshGateway>(),
     KindEntry::of::<kinds::MeshGatewayRoute>(),
-    carried::policy(
+    opaque::policy(
         "MeshHTTPRoute",
         "meshhttproutes",
         &["mhttpr"],
-        carried::OUTGOING,
+        opaque::OUTGOING,
     ),
-    carried::policy(
+    opaque::policy(
         "MeshHealthCheck",
         "meshhealthchecks",
         &["mhc"],
-        carried::OUTGOING,
+        opaque::OUTGOING,
     ),
-    carried::in_mesh(
+    opaque::in_mesh(
         "MeshIdentity",
         "meshidentities",
         &["mid"],
         SyncFlags::BOTH,
-        carried::IDENTITY,
+        opaque::IDENTITY,
     ),
-    carried::policy(
+    opaque::policy(
         "MeshLoadBalancingStrategy",
         "meshloadbalancingstrategies",
         &["mlbs"],
-        carried::OUTGOING,
+        opaque::OUTGOING,
     ),
-    carried::policy("MeshMetric", "meshmetrics", &["mm"], carried::PROXY),
-    carried::in_mesh(
+    opaque::policy("MeshMetric", "meshmetrics", &["mm"], opaque::PROXY),
+    opaque::in_mesh(
         "MeshMultiZoneService",
         "meshmultizoneservices",
         &["mzsvc"],
         SyncFlags::GLOBAL_TO_ZONE,
-        carried::MULTI_ZONE_SERVICE,
+        opaque::MULTI_ZONE_SERVICE,
     ),
-    carried::in_mesh(
+    opaque::in_mesh(
         "MeshOpenTelemetryBackend",
         "meshopentelemetrybackends",
         &["motb"],
         SyncFlags::BOTH,
-        carried::OPEN_TELEMETRY_BACKEND,
+        opaque::OPEN_TELEMETRY_BACKEND,
     ),
-    carried::policy(
+    opaque::policy(
         "MeshPassthrough",
         "meshpassthroughs",
         &["mp"],
-        carried::PROXY,
+        opaque::PROXY,
     ),
-    carried::policy(
+    opaque::policy(
         "MeshProxyPatch",
         "meshproxypatches",
         &["mpp"],
-        carried::PROXY,
+        opaque::PROXY,
     ),
-    carried::policy(
+    opaque::policy(
         "MeshRateLimit",
         "meshratelimits",
         &["mrl"],
-        carried::BOTH_WAYS,
+        opaque::BOTH_WAYS,
     ),
-    carried::policy("MeshRetry", "meshretries", &["mr"], carried::OUTGOING),
-    carried::in_mesh(
+    opaque::policy("MeshRetry", "meshretries", &["mr"], opaque::OUTGOING),
+    opaque::in_mesh(
         "MeshService",
         "meshservices",
         &["msvc"],
         SyncFlags::ACROSS_ZONES,
-        carried::SERVICE,
+        opaque::SERVICE,
     ),
-    carried::policy(
+    opaque::policy(
         "MeshTCPRoute",
         "meshtcproutes",
         &["mtcpr"],
-        carried::OUTGOING,
+        opaque::OUTGOING,
     ),
-    carried::policy("MeshTLS", "meshtlses", &["mtls"], carried::INCOMING),
-    carried::policy("MeshTimeout", "meshtimeouts", &["mt"], carried::BOTH_WAYS),
-    carried::policy("MeshTrace", "meshtraces", &["mtr"], carried::PROXY),
-    carried::policy(
+    opaque::policy("MeshTLS", "meshtlses", &["mtls"], opaque::INCOMING),
+    opaque::policy("MeshTimeout", "meshtimeouts", &["mt"], opaque::BOTH_WAYS),
+    opaque::policy("MeshTrace", "meshtraces", &["mtr"], opaque::PROXY),
+    opaque::policy(
         "MeshTrafficPermission",
         "meshtrafficpermissions",
         &["mtp"],
-        carried::INCOMING,
+        opaque::INCOMING,
     ),
-    carried::in_mesh(
+    opaque::in_mesh(
         "MeshTrust",
         "meshtrusts",
         &["mtrust"],
         SyncFlags::BOTH,
-        carried::TRUST,
+        opaque::TRUST,
     ),
-    carried::in_mesh(
+    opaque::in_mesh(
         "MeshZoneAddress",
         "meshzoneaddresses",
         &["mza"],
         SyncFlags::ACROSS_ZONES,
-        carried::ZONE_ADDRESS,
+        opaque::ZONE_ADDRESS,
     ),
     KindEntry::policy::<kinds::ProxyTemplate>(),
     KindEntry::policy::<kinds::RateLimit>(),
@@ -152,12 +152,12 @@ pub const KINDS: &[KindEntry] = &[
     KindEntry::policy::<kinds::TrafficRoute>(),
     KindEntry::policy::<kinds::TrafficTrace>(),
     KindEntry::policy::<kinds::VirtualOutbound>(),
-    carried::in_mesh(
+    opaque::in_mesh(
         "Workload",
         "workloads",
         &["wl"],
         SyncFlags::ZONE_TO_GLOBAL,
-        carried::WORKLOAD,
+        opaque::WORKLOAD,
     ),
     KindEntry::of::<kinds::Zone>(),
     KindEntry::of::<kinds::ZoneEgress>(),

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::ops::Add;
 
-use crate::text_map::TextMap;
+use crate::compact_map::CompactMap;
 
 /// Tags of a proxy, a listener or a destination.
 pub type Tags = BTreeMap<String, String>;
@@ -56,7 +56,7 @@ impl TagSet for Tags {
     }
 }
 
-impl TagSet for TextMap {
+impl TagSet for CompactMap {
     fn tag(&self, key: &str) -> Option<&str> {
         self.get(key)
     }

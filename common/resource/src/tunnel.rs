@@ -34,12 +34,12 @@ pub enum TunnelRole {
 impl TunnelRole {
     /// Reads the labels of an ingress. None without any, and where they say nothing that has a meaning.
     pub fn of(labels: &Labels) -> Option<Self> {
-        if let Some(zone) = labels.get(label::TUNNEL_TO) {
+        if let Some(zone) = label_value(labels, label::TUNNEL_TO) {
             return Some(Self::Hidden {
                 through: zone.to_owned(),
             });
         }
-        let port = labels.get(label::TUNNELS_AT)?.parse().ok();
+        let port = label_value(labels, label::TUNNELS_AT)?.parse().ok();
         port.filter(|port| is_port(*port))
             .map(|port| Self::Hub { port })
     }
@@ -68,6 +68,18 @@ fn is_port(port: u32) -> bool {
     (1..=u32::from(u16::MAX) - BEHIND).contains(&port)
 }
 
+/// Earlier names of the tunnel labels, each with its current name. Stored resources may have them.
+pub(crate) const LEGACY_LABELS: [(&str, &str); 2] = [
+    ("torii.io/tunnels-at", label::TUNNELS_AT),
+    ("torii.io/tunnel-to", label::TUNNEL_TO),
+];
+
+/// Returns the value of a tunnel label, under its current or its earlier name.
+fn label_value<'a>(labels: &'a Labels, name: &str) -> Option<&'a str> {
+    let legacy = LEGACY_LABELS.iter().find(|(_, current)| *current == name);
+    labels.get(name).or_else(|| labels.get(legacy?.0))
+}
+
 /// Checks the labels that a writer gave: those that are wrong, and why.
 pub(crate) fn check(
     descriptor: &Descriptor,
@@ -78,11 +90,13 @@ pub(crate) fn check(
     let mut wrong = Vec::new();
     let mut add = |label, reason: &str| wrong.push((label, reason.to_owned()));
     if descriptor.name != ZoneIngress::DESCRIPTOR.name {
-        let present = labels.into_iter().filter(|one| given.contains_key(one));
+        let present = labels
+            .into_iter()
+            .filter(|one| label_value(given, one).is_some());
         present.for_each(|label| add(label, "has an effect on a ZoneIngress only"));
         return wrong;
     }
-    let [at, to] = labels.map(|label| given.get(label));
+    let [at, to] = labels.map(|label| label_value(given, label));
     if at.is_some_and(|port| !port.parse().is_ok_and(is_port)) {
         add(
             label::TUNNELS_AT,

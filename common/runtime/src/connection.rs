@@ -16,8 +16,8 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use tokio_util::sync::CancellationToken;
 
-use crate::crowd::{CrowdPlace, Over};
-use crate::serve::{PeerInfo, ServeOptions};
+use crate::preauth_limit::{EvictionReason, PreauthPermit};
+use crate::server::{PeerInfo, ServeOptions};
 
 const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// Bytes of the head of an HTTP/1.1 request; HTTP/2 takes 16 KiB.
@@ -87,7 +87,7 @@ pub(crate) async fn serve<S>(
 async fn run<C: Future<Output = hyper::Result<()>>>(
     mut connection: Pin<&mut C>,
     finish: impl Fn(Pin<&mut C>),
-    place: &CrowdPlace,
+    place: &PreauthPermit,
     stop: &CancellationToken,
     options: &ServeOptions,
 ) -> hyper::Result<()> {
@@ -99,7 +99,7 @@ async fn run<C: Future<Output = hyper::Result<()>>>(
         }
         over = place.over(options.proof_timeout) => over,
     };
-    if over == Over::Replaced {
+    if over == EvictionReason::Replaced {
         return Ok(());
     }
     finish(connection.as_mut());

@@ -10,11 +10,11 @@ use lz4_flex::frame::{FrameDecoder, FrameEncoder};
 use serde::{Deserialize, Serialize};
 use torii_resource::{Resource, Revision};
 
-use crate::digest::Digest;
-use crate::keys::StoreKeys;
-use crate::raft::snapshot::parts::{invalid, read_part, write_part};
-use crate::raft::snapshot::sealed::{Opening, Sealing};
+use crate::disk::encryption::StoreKeys;
+use crate::raft::snapshot::encrypted::{DecryptingReader, EncryptingWriter};
+use crate::raft::snapshot::framing::{invalid, read_part, write_part};
 use crate::state::View;
+use crate::state::digest::Digest;
 
 const MAGIC: &[u8; 8] = b"TORIIBK1";
 /// Name of what the encrypted part belongs to.
@@ -96,9 +96,10 @@ impl Backup {
         let header: Header = read_part(&mut input)?;
         let resources = match (header.encrypted, keys) {
             (false, _) => read_resources(&mut input, header.resources)?,
-            (true, Some(keys)) => {
-                read_resources(Opening::new(&mut input, keys, STREAM), header.resources)?
-            }
+            (true, Some(keys)) => read_resources(
+                DecryptingReader::new(&mut input, keys, STREAM),
+                header.resources,
+            )?,
             (true, None) => {
                 return Err(io::Error::other(
                     "the backup is encrypted: the key file that it was made with is needed",
@@ -131,7 +132,8 @@ pub fn write<'a>(
     match keys {
         None => write_resources(&mut output, resources).map(drop)?,
         Some(keys) => {
-            write_resources(Sealing::new(&mut output, keys, STREAM), resources)?.finish()?;
+            write_resources(EncryptingWriter::new(&mut output, keys, STREAM), resources)?
+                .finish()?;
         }
     }
     let digest = output.digest();

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::keys::StoreKeys;
-use crate::members::{Member, node_id};
+use crate::cluster::members::{Member, node_id};
+use crate::disk::encryption::StoreKeys;
 
 /// Identity, place and bounds of one node's store.
 #[derive(Clone, Debug)]
@@ -44,7 +44,7 @@ pub struct StoreConfig {
     /// Time between two comparisons of the nodes' states, which the leader makes when there are new revisions.
     pub compare_every: Duration,
     /// Bounds of Raft's timers.
-    pub timing: Timing,
+    pub timing: RaftTimeouts,
     /// Time limit for a write or a linearizable read, the wait for a leader included.
     pub patience: Duration,
 }
@@ -69,7 +69,7 @@ impl StoreConfig {
             entry_commands: 512,
             reserve: 64 << 20,
             compare_every: Duration::from_secs(60),
-            timing: Timing::default(),
+            timing: RaftTimeouts::default(),
             patience: Duration::from_secs(10),
         }
     }
@@ -112,7 +112,7 @@ impl StoreConfig {
 /// lease) plus a random one: 0.5 to 0.6 s with the defaults. A leader that no majority answers leads no more after three
 /// of the longest, at most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timing {
+pub struct RaftTimeouts {
     /// Between two signs of life of a leader; also the time-out of one append.
     pub heartbeat: Duration,
     /// Shortest election time-out; more than `heartbeat`.
@@ -121,7 +121,7 @@ pub struct Timing {
     pub election_max: Duration,
 }
 
-impl Default for Timing {
+impl Default for RaftTimeouts {
     fn default() -> Self {
         Self {
             heartbeat: Duration::from_millis(130),

@@ -2,14 +2,19 @@
 //!
 //! Knows numbered records and three small values; not what is inside them. Never decides when to sync: the writer does.
 
+pub(crate) mod codec;
+pub(crate) mod encryption;
 pub(crate) mod frame;
-mod journal;
-pub(crate) mod journaled;
+pub(crate) mod fs;
 #[cfg(test)]
-mod power;
+mod power_loss;
+pub mod quarantine;
 #[cfg(feature = "simulation")]
 pub(crate) mod sim;
 mod sled;
+mod wal;
+pub(crate) mod wal_disk;
+pub(crate) mod writer;
 
 use std::io;
 use std::ops::RangeInclusive;
@@ -18,7 +23,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::command::MAX_COMMAND;
+use crate::state::command::MAX_COMMAND;
 
 /// Bytes that one [`Disk::write`] can take: the largest command, and what else comes with it.
 pub(crate) const LARGEST: usize = MAX_COMMAND + (1 << 20);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use torii_resource::{ResourceKey, Revision};
 
-use crate::codec::CodecError;
+use crate::disk::codec::CodecError;
 
 /// The three classes that a caller must tell apart: refused for good, worth a retry, outcome unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]

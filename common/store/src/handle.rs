@@ -10,47 +10,49 @@ use tokio::time::Instant;
 use torii_proto::torii::peer::v1::raft_peer_server::RaftPeerServer;
 use torii_resource::Revision;
 
-use crate::command::{Committed, Deed, LogCommand, MAX_COMMAND, Outcome, Proposal, Task};
-use crate::compare::Comparison;
-use crate::config::{StoreConfig, Timing};
-use crate::election::task::Elections;
+use crate::cluster::consistency_check::ConsistencyCheck;
+use crate::cluster::election::task::Elections;
+use crate::cluster::leader::ProposalBatcher;
+use crate::cluster::members::{Membership, Node};
+use crate::cluster::peer::client::Peers;
+use crate::cluster::peer::transport::PeerTransport;
+use crate::cluster::rollback_check::task::RollbackCheck;
+use crate::cluster::rollback_check::{PeerAcks, StartupPhaseHandle};
+use crate::cluster::status::{self, StopReason};
+use crate::config::{RaftTimeouts, StoreConfig};
+use crate::disk::encryption::StoreKeys;
+use crate::disk::quarantine;
+use crate::disk::writer::DiskTask;
+use crate::env::{DiskReserve, OsEnv, StoreEnv};
 use crate::error::{Error, OpenError};
-use crate::feed::{Changed, Feed, NotKept, Watch};
-use crate::ground::{Ground, Reserve, System};
 use crate::handle::transfer::TransferInProgress;
-use crate::keys::StoreKeys;
-use crate::leader::Gatherer;
-use crate::members::{Membership, Node};
 use crate::metrics;
-use crate::once::Once;
 use crate::open::{self, OpenedStore};
-use crate::peer::client::Peers;
-use crate::peer::transport::PeerTransport;
-use crate::quarantine;
 use crate::raft::log::LogReader;
-use crate::raft::snapshot::Arriving;
+use crate::raft::snapshot::SnapshotReceiver;
 use crate::raft::types::{Raft, Sealed};
-use crate::recall::task::Recall;
-use crate::recall::{NodeStage, Promises};
 use crate::state::View;
-use crate::status::{self, StoreEnd};
-use crate::writer::DiskTask;
+use crate::state::command::{
+    AdminOperation, Committed, LogCommand, MAX_COMMAND, Outcome, Proposal, Task,
+};
+use crate::state::idempotency::IdempotencyKey;
+use crate::watch::{ResourceChange, RevisionUnavailable, Watch, WatchHub};
 
 mod alarm;
-mod answer;
-mod keys;
+mod forward;
+mod key_rotation;
+mod leader_placement;
 mod members;
-mod reach;
+mod peer_service;
 mod restore;
-mod route;
 #[cfg(feature = "simulation")]
 pub(crate) mod simulation;
 mod transfer;
 mod update;
 
-pub use alarm::UnreachedVoter;
-pub use answer::PeerService;
-pub use keys::NotRotated;
+pub use alarm::UnreachableVoter;
+pub use key_rotation::KeyRotationError;
+pub use peer_service::PeerService;
 pub use restore::Restore;
 
 /// Store of one node. A clone is another handle on it. Call [`Store::shutdown`] before the last one goes.
@@ -63,25 +65,25 @@ pub(crate) struct Inner {
     node: u64,
     patience: Duration,
     raft: Raft,
-    feed: Feed,
+    feed: WatchHub,
     peers: Arc<Peers>,
     applied: watch::Receiver<u64>,
     members: watch::Receiver<Membership>,
-    end: watch::Receiver<StoreEnd>,
-    asked_to_stop: watch::Sender<StoreEnd>,
+    end: watch::Receiver<StopReason>,
+    asked_to_stop: watch::Sender<StopReason>,
     disk_task: Mutex<Option<DiskTask>>,
-    reserve: Reserve,
-    gatherer: Gatherer,
+    reserve: DiskReserve,
+    gatherer: ProposalBatcher,
     keys: StoreKeys,
-    timing: Timing,
+    timing: RaftTimeouts,
     transfer: TransferInProgress,
-    standing: NodeStage,
-    promises: Arc<Promises>,
+    standing: StartupPhaseHandle,
+    promises: Arc<PeerAcks>,
     differing: watch::Sender<Vec<Node>>,
-    arriving: Arc<Arriving>,
+    arriving: Arc<SnapshotReceiver>,
     /// Held while the members or the keys change.
     changing: tokio::sync::Mutex<()>,
-    begun: keys::Begun,
+    begun: key_rotation::PendingKeyRotation,
     reader: LogReader,
 }
 
@@ -107,7 +109,7 @@ impl Store {
     ) -> Result<Self, OpenError> {
         let config = quarantine::reborn(config);
         let data_dir = config.data_dir.clone();
-        Self::open_on(config, transport, Arc::new(System { data_dir })).await
+        Self::open_on(config, transport, Arc::new(OsEnv { data_dir })).await
     }
 
     /// Behind a `dyn Future`, because the body of an `async fn` is compiled again in every crate that awaits it, and
@@ -115,7 +117,7 @@ impl Store {
     pub(crate) fn open_on(
         config: StoreConfig,
         transport: Option<PeerTransport>,
-        ground: Arc<dyn Ground>,
+        ground: Arc<dyn StoreEnv>,
     ) -> Pin<Box<dyn Future<Output = Result<Self, OpenError>> + Send>> {
         Box::pin(Self::start(config, transport, ground))
     }
@@ -123,7 +125,7 @@ impl Store {
     async fn start(
         config: StoreConfig,
         transport: Option<PeerTransport>,
-        ground: Arc<dyn Ground>,
+        ground: Arc<dyn StoreEnv>,
     ) -> Result<Self, OpenError> {
         let opened = open::open(&config, transport, &ground).await?;
         let lost = watch::Sender::new(None);
@@ -143,8 +145,8 @@ impl Store {
             timing,
             reader,
         } = opened;
-        let standing = NodeStage::new(alone);
-        let recall = Recall {
+        let standing = StartupPhaseHandle::new(alone);
+        let recall = RollbackCheck {
             this: config.node,
             raft: raft.clone(),
             log: reader.clone(),
@@ -171,7 +173,7 @@ impl Store {
             elections.run().await;
         });
         let differing = watch::Sender::new(Vec::new());
-        let comparison = Comparison {
+        let comparison = ConsistencyCheck {
             feed: feed.clone(),
             peers: Arc::clone(&peers),
             members: members.clone(),
@@ -180,8 +182,8 @@ impl Store {
             differing: differing.clone(),
         };
         lifelong.spawn("store-comparison", comparison.run());
-        let reserve = Reserve::new(ground, config.reserve, config.name.clone());
-        let gatherer = Gatherer::start(raft.clone(), reserve.clone(), &config, &lifelong);
+        let reserve = DiskReserve::new(ground, config.reserve, config.name.clone());
+        let gatherer = ProposalBatcher::start(raft.clone(), reserve.clone(), &config, &lifelong);
         let inner = Inner {
             node: config.node,
             patience: config.patience,
@@ -201,13 +203,13 @@ impl Store {
             standing,
             promises,
             differing,
-            arriving: Arc::new(Arriving::new(snapshots)),
+            arriving: Arc::new(SnapshotReceiver::new(snapshots)),
             changing: tokio::sync::Mutex::new(()),
-            begun: keys::Begun::default(),
+            begun: key_rotation::PendingKeyRotation::default(),
             reader,
         };
         let inner = Arc::new(inner);
-        let reaching = reach::keep_reaching(Arc::downgrade(&inner));
+        let reaching = leader_placement::keep_reaching(Arc::downgrade(&inner));
         lifelong.spawn("store-reach", reaching);
         Ok(Self { inner })
     }
@@ -229,12 +231,16 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::propose`]; and [`Error::Refused`] when the key was used for another request.
-    pub async fn propose_once(&self, once: &Once, proposal: Proposal) -> Result<Committed, Error> {
+    pub async fn propose_once(
+        &self,
+        once: &IdempotencyKey,
+        proposal: Proposal,
+    ) -> Result<Committed, Error> {
         self.commit(Task::Propose(proposal), Some(once.clone()))
             .await
     }
 
-    async fn commit(&self, task: Task, once: Option<Once>) -> Result<Committed, Error> {
+    async fn commit(&self, task: Task, once: Option<IdempotencyKey>) -> Result<Committed, Error> {
         let start = std::time::Instant::now();
         let command = LogCommand {
             time: self.inner.reserve.now(),
@@ -293,7 +299,7 @@ impl Store {
     ///
     /// # Errors
     /// When this node does not keep that revision any more, or does not have it yet.
-    pub fn view_at(&self, revision: Revision) -> Result<View, NotKept> {
+    pub fn view_at(&self, revision: Revision) -> Result<View, RevisionUnavailable> {
         self.inner.feed.view_at(revision)
     }
 
@@ -302,7 +308,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::view_at`].
-    pub fn written_at(&self, revision: Revision) -> Result<View, NotKept> {
+    pub fn written_at(&self, revision: Revision) -> Result<View, RevisionUnavailable> {
         self.inner.feed.written_at(revision)
     }
 
@@ -311,7 +317,11 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::view_at`]; what operators wrote is kept for longer, as for [`Store::written_at`].
-    pub fn changes(&self, after: Revision, to: Revision) -> Result<Vec<Changed>, NotKept> {
+    pub fn changes(
+        &self,
+        after: Revision,
+        to: Revision,
+    ) -> Result<Vec<ResourceChange>, RevisionUnavailable> {
         self.inner.feed.changes(after, to)
     }
 
@@ -327,7 +337,7 @@ impl Store {
     /// As [`Store::propose`].
     pub async fn compact(&self, before: Revision, by: &str) -> Result<(), Error> {
         let what = format!("before revision {before}");
-        let deed = Deed::new(by, "History", &what, Outcome::Deleted);
+        let deed = AdminOperation::new(by, "History", &what, Outcome::Deleted);
         self.commit(Task::Forget(before, deed), None)
             .await
             .map(drop)
@@ -337,7 +347,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::propose`].
-    pub async fn note(&self, deed: Deed) -> Result<(), Error> {
+    pub async fn note(&self, deed: AdminOperation) -> Result<(), Error> {
         self.commit(Task::Note(deed), None).await.map(drop)
     }
 
@@ -380,22 +390,22 @@ impl Store {
         let mut end = self.inner.end.clone();
         // The sender's task sets a final value before it ends; without one it was killed with its runtime.
         match end
-            .wait_for(|end| *end != StoreEnd::Running)
+            .wait_for(|end| *end != StopReason::Running)
             .await
             .map(|end| end.clone())
         {
-            Ok(StoreEnd::Failed(reason)) => Some(Error::Stopped(reason)),
-            Ok(StoreEnd::Outdated(reason)) => Some(Error::Outdated(reason)),
-            Ok(StoreEnd::Running | StoreEnd::Asked) | Err(_) => None,
+            Ok(StopReason::Failed(reason)) => Some(Error::Stopped(reason)),
+            Ok(StopReason::Outdated(reason)) => Some(Error::Outdated(reason)),
+            Ok(StopReason::Running | StopReason::Asked) | Err(_) => None,
         }
     }
 
     /// Stops: no write is acknowledged after this, watches end, the data folder is free.
     pub async fn shutdown(&self) {
         self.inner.asked_to_stop.send_if_modified(|end| {
-            let running = *end == StoreEnd::Running;
+            let running = *end == StopReason::Running;
             if running {
-                *end = StoreEnd::Asked;
+                *end = StopReason::Asked;
             }
             running
         });

@@ -40,51 +40,32 @@
 //! # }
 //! ```
 
-mod apply;
-pub mod audit;
 pub mod backup;
-mod codec;
-pub mod command;
-mod compare;
+pub mod cluster;
 pub mod config;
-mod digest;
-mod disk;
-mod election;
+pub mod disk;
+mod env;
 pub mod error;
-pub mod failpoint;
-pub mod feed;
-mod files;
-mod ground;
 pub mod handle;
-mod keys;
-mod leader;
-mod lifelong;
-pub mod members;
 pub mod metrics;
-#[cfg(feature = "mutants")]
-pub mod mutants;
-mod once;
 mod open;
-pub mod peer;
-pub mod quarantine;
 mod raft;
-mod recall;
-mod resources;
-#[cfg(feature = "simulation")]
-pub mod simulated;
+pub mod sim;
 pub mod state;
-mod status;
-mod writer;
+mod supervisor;
+pub mod watch;
 
-pub use command::{Change, Committed, Deed, Expect, Op, Outcome, Proposal};
-pub use config::{StoreConfig, Timing};
-pub use digest::Digest;
+pub use cluster::members::{Member, Membership, Node, node_id};
+pub use cluster::peer::rpc::{PeerRpc, RpcError};
+pub use cluster::peer::transport::{CallFuture, Messages, PeerTransport, tuned};
+pub use config::{RaftTimeouts, StoreConfig};
+pub use disk::encryption::{StoreKeyError, StoreKeys};
 pub use error::{Error, OpenError};
-pub use feed::{Batch, Changed, FeedEvent, NotKept, Watch};
-pub use handle::{NotRotated, PeerService, Restore, Store, UnreachedVoter};
-pub use keys::{StoreKeyError, StoreKeys};
-pub use members::{Member, Membership, Node, node_id};
-pub use once::Once;
-pub use peer::call::{CallError, PeerCall};
-pub use peer::transport::{CallFuture, Messages, PeerTransport, tuned};
+pub use handle::{KeyRotationError, PeerService, Restore, Store, UnreachableVoter};
 pub use state::View;
+pub use state::command::{
+    AdminOperation, Change, Committed, KeyPrecondition, Op, Outcome, Proposal,
+};
+pub use state::digest::Digest;
+pub use state::idempotency::IdempotencyKey;
+pub use watch::{Batch, ResourceChange, RevisionUnavailable, StoreEvent, Watch};

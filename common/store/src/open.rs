@@ -11,30 +11,30 @@ use openraft::error::{InitializeError, RaftError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::codec::{self, CodecError};
-use crate::config::{StoreConfig, Timing};
+use crate::cluster::peer::client::Peers;
+use crate::cluster::peer::transport::PeerTransport;
+use crate::cluster::rollback_check::PeerAcks;
+use crate::cluster::status::StopReason;
+use crate::config::{RaftTimeouts, StoreConfig};
+use crate::disk::codec::{self, CodecError};
+use crate::disk::encryption::StoreKeys;
+use crate::disk::writer::{DiskTask, DiskWriter};
 use crate::disk::{Disk, DiskWrite, LogScan, Slot};
+use crate::env::{StoreEnv, blocking};
 use crate::error::OpenError;
-use crate::failpoint;
-use crate::feed::{Bounds, Feed};
-use crate::ground::{Ground, blocking};
-use crate::keys::StoreKeys;
-use crate::lifelong::Lifelong;
-use crate::peer::client::Peers;
-use crate::peer::transport::PeerTransport;
-use crate::raft::durable::Durable;
-use crate::raft::length;
+use crate::raft::compaction;
+use crate::raft::flush_progress::FlushProgress;
 use crate::raft::log::{self, LogStore};
-use crate::raft::machine::StateMachine;
 use crate::raft::network::Network;
-use crate::raft::snapshot::SnapshotFolder;
+use crate::raft::snapshot::SnapshotStore;
+use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{Peer, Raft};
-use crate::recall::Promises;
-use crate::status::StoreEnd;
-use crate::writer::{DiskTask, DiskWriter};
+use crate::sim::failpoint;
+use crate::supervisor::StoreSupervisor;
+use crate::watch::{RetentionLimits, WatchHub};
 
 /// A node without peers has nobody to hear from: its timers only have to exist.
-const ALONE: Timing = Timing {
+const ALONE: RaftTimeouts = RaftTimeouts {
     heartbeat: Duration::from_secs(2),
     election_min: Duration::from_secs(4),
     election_max: Duration::from_secs(6),
@@ -51,25 +51,25 @@ struct Owner {
 pub(crate) struct OpenedStore {
     pub(crate) raft: Raft,
     /// To say why the store ends.
-    pub(crate) end: watch::Sender<StoreEnd>,
-    pub(crate) lifelong: Lifelong,
-    pub(crate) feed: Feed,
+    pub(crate) end: watch::Sender<StopReason>,
+    pub(crate) lifelong: StoreSupervisor,
+    pub(crate) feed: WatchHub,
     pub(crate) applied: watch::Receiver<u64>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) disk_task: DiskTask,
     pub(crate) keys: StoreKeys,
-    pub(crate) promises: Arc<Promises>,
-    pub(crate) snapshots: Arc<SnapshotFolder>,
+    pub(crate) promises: Arc<PeerAcks>,
+    pub(crate) snapshots: Arc<SnapshotStore>,
     /// Whether nobody else votes.
     pub(crate) alone: bool,
-    pub(crate) timing: Timing,
+    pub(crate) timing: RaftTimeouts,
     pub(crate) reader: log::LogReader,
 }
 
 pub(crate) async fn open(
     config: &StoreConfig,
     transport: Option<PeerTransport>,
-    ground: &Arc<dyn Ground>,
+    ground: &Arc<dyn StoreEnv>,
 ) -> Result<OpenedStore, OpenError> {
     check(config, transport.is_some())?;
     let simulated = ground.simulated();
@@ -84,7 +84,7 @@ pub(crate) async fn open(
     let snapshot_path = config.data_dir.join("snapshots");
     let (folder, snapshot_keys) = (ground.snapshots(), keys.clone());
     let opened = blocking(simulated, move || {
-        SnapshotFolder::open(folder, purged, snapshot_keys)
+        SnapshotStore::open(folder, purged, snapshot_keys)
     })
     .await;
     let (folder, loaded) =
@@ -105,7 +105,7 @@ pub(crate) async fn open(
     let node = config.node;
     let log = LogStore::new(node, disk, &found, writer, Arc::clone(&folder), simulated)
         .map_err(|error| OpenError::of(&log_path, &error))?;
-    let feed = Feed::new(Bounds {
+    let feed = WatchHub::new(RetentionLimits {
         batches: config.ring,
         bytes: config.ring_bytes,
         age: config.ring_age,
@@ -124,7 +124,7 @@ pub(crate) async fn open(
     let peers = Peers::new(transport, config.peers.clone(), &config.timing);
     let peers = Arc::new(peers);
     let durable = log.durable();
-    let promises = Arc::new(Promises::default());
+    let promises = Arc::new(PeerAcks::default());
     let network = Network {
         this: config.node,
         peers: Arc::clone(&peers),
@@ -139,10 +139,10 @@ pub(crate) async fn open(
     let raft = Box::pin(Raft::new(config.node, raft_config, network, log, machine))
         .await
         .map_err(|error| OpenError::Raft(error.to_string()))?;
-    let end = watch::Sender::new(StoreEnd::Running);
-    let lifelong = Lifelong::new(raft.clone(), end.clone());
+    let end = watch::Sender::new(StopReason::Running);
+    let lifelong = StoreSupervisor::new(raft.clone(), end.clone());
     let alone = initialize(&raft, config, &durable).await?;
-    lifelong.spawn("store-length", length::keep_short(raft.clone(), due));
+    lifelong.spawn("store-length", compaction::keep_short(raft.clone(), due));
     Ok(OpenedStore {
         raft,
         end,
@@ -236,7 +236,7 @@ fn claim(
 }
 
 /// Raft's timers for a node.
-fn timing(config: &StoreConfig) -> Timing {
+fn timing(config: &StoreConfig) -> RaftTimeouts {
     // One with an address may get peers.
     if config.is_single() && config.address.is_empty() {
         ALONE
@@ -245,7 +245,7 @@ fn timing(config: &StoreConfig) -> Timing {
     }
 }
 
-fn raft_config(config: &StoreConfig, timing: Timing) -> Result<openraft::Config, OpenError> {
+fn raft_config(config: &StoreConfig, timing: RaftTimeouts) -> Result<openraft::Config, OpenError> {
     // A test does not write thousands of entries to see a snapshot.
     let every = failpoint::argument("snapshot-every").and_then(|every| every.parse().ok());
     let (every, keep) = every.map_or(
@@ -277,7 +277,7 @@ fn raft_config(config: &StoreConfig, timing: Timing) -> Result<openraft::Config,
 async fn initialize(
     raft: &Raft,
     config: &StoreConfig,
-    durable: &Durable,
+    durable: &FlushProgress,
 ) -> Result<bool, OpenError> {
     let failed = |error: &dyn std::fmt::Display| OpenError::Raft(error.to_string());
     let initialized = raft
@@ -310,7 +310,7 @@ async fn initialize(
     durable.vote_by(&sets);
     let alone = sets == [BTreeSet::from([this])];
     #[cfg(feature = "mutants")]
-    if crate::mutants::is(crate::mutants::Mutant::OldDataServe) {
+    if crate::sim::mutants::is(crate::sim::mutants::Mutant::OldDataServe) {
         return Ok(true);
     }
     if alone {
@@ -349,14 +349,14 @@ fn joined<T>(result: Result<T, tokio::task::JoinError>) -> Result<T, OpenError> 
 
 #[cfg(test)]
 mod tests {
-    use crate::disk::journaled::JournaledDisk;
+    use crate::disk::wal_disk::WalDisk;
 
     use super::*;
 
     #[test]
     fn data_of_another_version_are_not_damaged() {
         let folder = tempfile::tempdir().unwrap();
-        let (disk, _) = JournaledDisk::open(folder.path()).unwrap();
+        let (disk, _) = WalDisk::open(folder.path()).unwrap();
         let config = StoreConfig::single("a", folder.path());
         let claimed = |owner: Vec<u8>| {
             let found = LogScan {

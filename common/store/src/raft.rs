@@ -1,13 +1,13 @@
 //! Adapters between openraft and our log, state machine and network. They translate; they do not decide.
 
-pub(crate) mod durable;
-pub(crate) mod length;
+pub(crate) mod compaction;
+pub(crate) mod flush_progress;
 pub(crate) mod log;
-pub(crate) mod machine;
 pub(crate) mod network;
 pub(crate) mod quorum;
 pub(crate) mod runtime;
 pub(crate) mod snapshot;
+pub(crate) mod state_machine;
 pub(crate) mod types;
 
 #[cfg(test)]

@@ -2,6 +2,13 @@
 //!
 //! Immutable once published: a [`View`] is a cheap handle on one moment. Nothing here decides or performs I/O.
 
+pub(crate) mod apply;
+pub mod audit;
+pub mod command;
+pub(crate) mod digest;
+pub(crate) mod idempotency;
+pub(crate) mod resources;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -9,12 +16,12 @@ use bytes::Bytes;
 use imbl::OrdMap;
 use torii_resource::{KindName, Resource, ResourceKey, Revision};
 
-use crate::audit::Trail;
-use crate::command::Committed;
-use crate::digest::Digest;
 use crate::error::Error;
-use crate::once::{IdempotencyKeys, Once};
-use crate::resources::ResourceSet;
+use crate::state::audit::AuditLog;
+use crate::state::command::Committed;
+use crate::state::digest::Digest;
+use crate::state::idempotency::{IdempotencyKey, IdempotencyKeys};
+use crate::state::resources::ResourceSet;
 
 /// Epoch of a cluster that was never restored from a backup.
 pub(crate) const FIRST_EPOCH: u64 = 1;
@@ -27,7 +34,7 @@ pub(crate) struct State {
     pub(crate) resources: ResourceSet,
     pub(crate) marks: OrdMap<String, Bytes>,
     pub(crate) answered: IdempotencyKeys,
-    pub(crate) trail: Trail,
+    pub(crate) trail: AuditLog,
     pub(crate) staged: Option<Staged>,
 }
 
@@ -61,7 +68,7 @@ impl Default for State {
             resources: ResourceSet::default(),
             marks: OrdMap::new(),
             answered: IdempotencyKeys::default(),
-            trail: Trail::default(),
+            trail: AuditLog::default(),
             staged: None,
         }
     }
@@ -107,7 +114,7 @@ impl View {
     }
 
     /// Audit trail: who changed what.
-    pub fn audit(&self) -> &Trail {
+    pub fn audit(&self) -> &AuditLog {
         &self.0.trail
     }
 
@@ -115,7 +122,7 @@ impl View {
     ///
     /// # Errors
     /// [`Error::Refused`] when the key was used for another request.
-    pub fn answered(&self, once: &Once) -> Result<Option<Committed>, Error> {
+    pub fn answered(&self, once: &IdempotencyKey) -> Result<Option<Committed>, Error> {
         self.0.answered.find(once)
     }
 

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use tokio::time::timeout;
-use torii_store::{Error, Store, StoreConfig, failpoint};
+use torii_store::{Error, Store, StoreConfig, sim::failpoint};
 
 const DEADLINE: Duration = Duration::from_secs(30);
 

@@ -3,10 +3,10 @@
 //! Holds no rules of the product and never a secret: a token, key or secret may not be a field of a log line or a
 //! label of a metric.
 
-pub mod catalogue;
+pub mod catalog;
 pub mod diagnostics;
-mod flood;
 pub mod log;
+mod log_throttle;
 pub mod metrics;
 mod process;
 

@@ -8,7 +8,7 @@ use tracing_subscriber::layer::{Context, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Layer, fmt};
 
-use crate::flood::Flood;
+use crate::log_throttle::LogThrottle;
 
 /// The environment variable with the filter, e.g. `info,torii_store=debug`.
 pub const VARIABLE: &str = "TORII_LOG";
@@ -66,7 +66,7 @@ pub fn init(filter: Option<&str>, format: Option<LogFormat>) -> Result<(), LogEr
             .with_ansi(terminal)
             .with_target(false)
             .finish()
-            .with(Flood::default())
+            .with(LogThrottle::default())
             .with(Calm)
             .try_init(),
         LogFormat::Json => builder
@@ -74,7 +74,7 @@ pub fn init(filter: Option<&str>, format: Option<LogFormat>) -> Result<(), LogEr
             .flatten_event(true)
             .with_current_span(false)
             .finish()
-            .with(Flood::default())
+            .with(LogThrottle::default())
             .with(Calm)
             .try_init(),
     }
@@ -183,7 +183,7 @@ mod tests {
         let writer = page.clone();
         let log = fmt().with_max_level(tracing::Level::DEBUG);
         let log = log.with_writer(move || writer.clone()).finish();
-        tracing::subscriber::with_default(log.with(Flood::default()), || {
+        tracing::subscriber::with_default(log.with(LogThrottle::default()), || {
             for number in 0..1000 {
                 tracing::warn!(number, "a stranger");
                 tracing::debug!(number, "a detail");

@@ -3,6 +3,12 @@
 //! Without it such a test says on standard error that it is skipped, also when its output is captured, and passes. Where
 //! `TORII_REQUIRE` names what is missing (`envoy,shared`), it fails.
 
+#![allow(missing_docs, clippy::unwrap_used, reason = "test helpers")]
+
+pub mod proc_stats;
+pub mod static_envoy;
+pub mod stub_server;
+
 use std::env;
 use std::fmt::Display;
 use std::io::{Write as _, stderr};
@@ -69,4 +75,21 @@ pub fn skip(need: &str, why: impl Display) {
     let thread = std::thread::current();
     let test = thread.name().unwrap_or("a test");
     let _ = writeln!(stderr(), "skipped {test}: {why}");
+}
+
+/// Returns the path of the `torii` binary that was built with the same profile as the running test
+/// or benchmark. Cargo rebuilds it only when `torii-cli` is selected too, as the make targets do.
+///
+/// # Panics
+/// Panics if the binary has not been built.
+pub fn torii_binary() -> PathBuf {
+    // Test executables are in `target/PROFILE/deps`.
+    let executable = env::current_exe().unwrap();
+    let binary = executable.ancestors().nth(2).unwrap().join("torii");
+    assert!(
+        binary.is_file(),
+        "{} not found. Run `make build`",
+        binary.display()
+    );
+    binary
 }

@@ -11,12 +11,12 @@ use torii_auth::tls::{CertificateInfo, CertificateRequest, TlsError, TlsIdentity
 use torii_runtime::{Backoff, clock};
 use torii_store::Proposal;
 
-use super::peer::{MemberAnswer, MembershipRefusal, Question, no_member};
+use super::rpc::{MemberRequest, MemberResponse, MembershipError, no_member};
 use super::{Members, credentials};
-use crate::folder::{FolderError, NodeFolder};
 use crate::init::CERTIFICATE_VALIDITY;
-use crate::members::gate::PeerCaller;
+use crate::members::peer_authz::PeerCaller;
 use crate::metrics;
+use crate::node_dir::{NodeDir, NodeDirError};
 
 /// Time that a certificate may live longer than the usual one: those that earlier builds made live for ten years.
 const SLACK: Duration = Duration::from_secs(24 * 3600);
@@ -29,14 +29,14 @@ enum NotRenewed {
     #[error(transparent)]
     Tls(#[from] TlsError),
     #[error(transparent)]
-    Folder(#[from] FolderError),
+    Folder(#[from] NodeDirError),
     #[error(transparent)]
-    Refused(#[from] MembershipRefusal),
+    Refused(#[from] MembershipError),
 }
 
 /// Names and addresses that clients reach a node by.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Reached<'a> {
+pub(super) struct NodeSans<'a> {
     /// Address of the node now.
     pub(super) address: IpAddr,
     /// Names and addresses that its operator gives beside that (`--san`).
@@ -48,7 +48,7 @@ pub(super) struct Reached<'a> {
 /// changed. PURE.
 pub(super) fn renew_at(
     info: &CertificateInfo,
-    reached: Reached<'_>,
+    reached: NodeSans<'_>,
     issuer: Option<&str>,
 ) -> Timestamp {
     let life = info.not_after.saturating_sub(info.not_before);
@@ -73,7 +73,7 @@ fn is_for(info: &CertificateInfo, name: &str) -> bool {
 }
 
 /// Returns what the next certificate is to be valid for: the same names, and what else the node is reached by now.
-fn names(info: &CertificateInfo, reached: Reached<'_>) -> Vec<String> {
+fn names(info: &CertificateInfo, reached: NodeSans<'_>) -> Vec<String> {
     let mut names = info.dns_names.clone();
     if info.ip_addresses.contains(&reached.address) {
         names.extend(info.ip_addresses.iter().map(IpAddr::to_string));
@@ -130,14 +130,12 @@ impl Members {
     /// A new key and a new certificate, from the leader.
     async fn renew(&self, info: &CertificateInfo, folder: &Path) -> Result<(), NotRenewed> {
         let request = CertificateRequest::generate()?;
-        let question = Question::Renew {
+        let question = MemberRequest::Renew {
             request: request.request_pem.clone(),
             names: names(info, self.reached()),
         };
-        let MemberAnswer::Certificate(certificate) = self.at_leader(question).await? else {
-            return Err(
-                MembershipRefusal::Later("the leader sent no certificate".to_owned()).into(),
-            );
+        let MemberResponse::Certificate(certificate) = self.at_leader(question).await? else {
+            return Err(MembershipError::Later("the leader sent no certificate".to_owned()).into());
         };
         self.show(&certificate, &request.key_pem, folder)?;
         tracing::info!("this node has a new certificate");
@@ -153,7 +151,7 @@ impl Members {
             return;
         }
         let revived = || -> Result<(), String> {
-            let read = NodeFolder::read(folder).map_err(|error| error.to_string())?;
+            let read = NodeDir::read(folder).map_err(|error| error.to_string())?;
             let request = CertificateRequest::for_key(&read.key_pem.0);
             let request = request.map_err(|error| error.to_string())?;
             let names = names(&info, self.reached());
@@ -175,7 +173,7 @@ impl Members {
     fn show(&self, certificate: &str, key: &str, folder: &Path) -> Result<(), NotRenewed> {
         let identity = TlsIdentity::from_pem(certificate.as_bytes(), key.as_bytes())?;
         // First the disk: after a restart the node must not come with a key that the others have forgotten.
-        tokio::task::block_in_place(|| NodeFolder::replace_certificate(folder, certificate, key))?;
+        tokio::task::block_in_place(|| NodeDir::replace_certificate(folder, certificate, key))?;
         self.shown.replace(identity)?;
         self.store.reconnect();
         Ok(())
@@ -187,15 +185,15 @@ impl Members {
         caller: &PeerCaller,
         request: &str,
         names: &[String],
-    ) -> Result<MemberAnswer, MembershipRefusal> {
+    ) -> Result<MemberResponse, MembershipError> {
         if !self.gate.admits(caller) {
             return Err(no_member(&caller.name));
         }
         let certificate = self
             .certify(request, &caller.name, names)
-            .map_err(|problem| MembershipRefusal::Conflict(problem.detail))?;
+            .map_err(|problem| MembershipError::Conflict(problem.detail))?;
         let next = super::key_of(&certificate)
-            .map_err(|error| MembershipRefusal::Conflict(error.to_string()))?;
+            .map_err(|error| MembershipError::Conflict(error.to_string()))?;
         // A node that gets its place at this moment must not lose the new one.
         let _alone = self.changing.lock().await;
         let marks = credentials::with_keys(&caller.name, &[&next, &caller.key]);
@@ -204,30 +202,30 @@ impl Members {
             ..Proposal::default()
         };
         self.store.propose(proposal).await?;
-        Ok(MemberAnswer::Certificate(certificate))
+        Ok(MemberResponse::Certificate(certificate))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use torii_api::TokenKeys;
-    use torii_api::change::create_secret;
-    use torii_auth::tls::{Ca, Shown, certificates_from_pem};
+    use torii_api::resources::system_change::create_secret;
+    use torii_auth::tls::{Ca, ReloadableCert, certificates_from_pem};
     use torii_resource::ResourceKey;
     use torii_resource::kinds::GlobalSecret;
     use torii_store::{Store, StoreConfig};
 
     use super::*;
+    use crate::ca_state::CurrentTrust;
     use crate::cluster::CA_KEY;
     use crate::dial::Dialer;
-    use crate::folder::ClusterMember;
     use crate::init::{init, single};
-    use crate::succession::Present;
+    use crate::node_dir::ClusterMember;
 
-    fn member(folder: &NodeFolder, store: &Store) -> (Members, Shown) {
+    fn member(folder: &NodeDir, store: &Store) -> (Members, ReloadableCert) {
         let (shown, present) = (
             folder.shown().unwrap(),
-            Present::new(folder.trusted().unwrap()),
+            CurrentTrust::new(folder.trusted().unwrap()),
         );
         let dialer = Dialer::new(&present.trusted, &shown).unwrap();
         let keys = TokenKeys::of(store);
@@ -247,7 +245,7 @@ mod tests {
         let long_ago = clock::now() - 2 * CERTIFICATE_VALIDITY;
         init(place.path(), &[address(1), address(2)], long_ago).unwrap();
         let path = place.path().join("n1");
-        let folder = NodeFolder::read(&path).unwrap();
+        let folder = NodeDir::read(&path).unwrap();
         let store = Store::open(StoreConfig::single("n1", place.path().join("store")), None);
         let store = store.await.unwrap();
         let (members, shown) = member(&folder, &store);
@@ -296,7 +294,7 @@ mod tests {
     fn a_certificate_is_renewed_well_before_its_end_and_at_once_when_it_does_not_fit() {
         let now = Timestamp::from_second(1_800_000_000).unwrap();
         let ca = Ca::generate("ca", now).unwrap();
-        let reached = |last: u8| Reached {
+        let reached = |last: u8| NodeSans {
             address: IpAddr::from([127, 0, 0, last]),
             more: &[],
         };
@@ -319,7 +317,7 @@ mod tests {
         assert!(renew_at(&usual, here, Some("its successor")) < now);
         assert_eq!(names(&usual, elsewhere), ["c", "localhost", "127.0.0.14"]);
         let more = ["LocalHost", "c.example.com", "10.0.0.1", "127.0.0.13"].map(str::to_owned);
-        let named = |count: usize| Reached {
+        let named = |count: usize| NodeSans {
             more: &more[..count],
             ..here
         };

@@ -16,7 +16,7 @@ const INVITATION: &str = "invitation/";
 const SERVED: &str = "served";
 
 /// Marks to write.
-pub(super) type Marks = BTreeMap<String, Option<Bytes>>;
+pub(super) type MetadataWrites = BTreeMap<String, Option<Bytes>>;
 
 /// Fingerprints of the keys that a node may prove itself by; none: nobody has noted one.
 pub(crate) fn keys<'a>(view: &'a View, node: &str) -> impl Iterator<Item = &'a str> + use<'a> {
@@ -24,14 +24,14 @@ pub(crate) fn keys<'a>(view: &'a View, node: &str) -> impl Iterator<Item = &'a s
 }
 
 /// A node has these keys from now on.
-pub(super) fn with_keys(node: &str, keys: &[&str]) -> Marks {
+pub(super) fn with_keys(node: &str, keys: &[&str]) -> MetadataWrites {
     let value = (!keys.is_empty()).then(|| Bytes::from(keys.join(" ")));
-    Marks::from([(format!("{KEYS}{node}"), value)])
+    MetadataWrites::from([(format!("{KEYS}{node}"), value)])
 }
 
 /// State of an invitation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Invitation {
+pub(super) enum JoinTokenState {
     /// No certificate was issued for it.
     Open,
     /// Invitation for which this key has got a certificate.
@@ -41,30 +41,36 @@ pub(super) enum Invitation {
 }
 
 /// Returns the state of an invitation for the machine with this key.
-pub(super) fn invitation(view: &View, token: &str, key: &str) -> Invitation {
+pub(super) fn invitation(view: &View, token: &str, key: &str) -> JoinTokenState {
     match words(view.mark(&format!("{INVITATION}{token}"))).next() {
-        None => Invitation::Open,
-        Some(used) if used == key => Invitation::Used,
-        Some(_) => Invitation::Spent,
+        None => JoinTokenState::Open,
+        Some(used) if used == key => JoinTokenState::Used,
+        Some(_) => JoinTokenState::Spent,
     }
 }
 
 /// An invitation has brought this key a certificate. Those whose tokens have ended are forgotten.
-pub(super) fn used(view: &View, token: &str, key: &str, ends: i64, now: Timestamp) -> Marks {
+pub(super) fn used(
+    view: &View,
+    token: &str,
+    key: &str,
+    ends: i64,
+    now: Timestamp,
+) -> MetadataWrites {
     let old = view.marks().filter(|(name, value)| {
         let end = words(Some(value)).nth(1).and_then(|end| end.parse().ok());
         name.starts_with(INVITATION) && end.is_none_or(|end: i64| end < now.as_second())
     });
-    let mut marks: Marks = old.map(|(name, _)| (name.to_owned(), None)).collect();
+    let mut marks: MetadataWrites = old.map(|(name, _)| (name.to_owned(), None)).collect();
     let value = Bytes::from(format!("{key} {ends}"));
     marks.insert(format!("{INVITATION}{token}"), Some(value));
     marks
 }
 
 /// An invitation has served: its node is a member. One that is removed later does not come back with it.
-pub(super) fn served(token: &str, ends: i64) -> Marks {
+pub(super) fn served(token: &str, ends: i64) -> MetadataWrites {
     let value = Bytes::from(format!("{SERVED} {ends}"));
-    Marks::from([(format!("{INVITATION}{token}"), Some(value))])
+    MetadataWrites::from([(format!("{INVITATION}{token}"), Some(value))])
 }
 
 fn words(mark: Option<&Bytes>) -> impl Iterator<Item = &str> + use<'_> {

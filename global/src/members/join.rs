@@ -12,8 +12,8 @@ use torii_auth::tls::{CertificateRequest, TlsError};
 use torii_auth::{NodeClaims, TokenError, token};
 use torii_store::{StoreKeys, node_id};
 
-use super::document::{Application, NodeAdmission};
-use crate::folder::{ClusterFile, FolderError, KeyPem, NodeFolder};
+use super::api_types::{JoinRequest, JoinResponse};
+use crate::node_dir::{ClusterFile, KeyPem, NodeDir, NodeDirError};
 
 /// Why a machine cannot join.
 #[derive(Debug, thiserror::Error)]
@@ -26,7 +26,7 @@ pub enum JoinError {
     Tls(#[from] TlsError),
     /// The folder cannot be written.
     #[error(transparent)]
-    Folder(#[from] FolderError),
+    Folder(#[from] NodeDirError),
     /// The data folder cannot be made.
     #[error("cannot make the folder {0}: {1}")]
     Data(PathBuf, io::Error),
@@ -36,12 +36,12 @@ pub enum JoinError {
 }
 
 /// A machine with an invitation, and a key that never leaves it.
-pub struct Newcomer {
+pub struct JoiningNode {
     claims: NodeClaims,
     request: CertificateRequest,
 }
 
-impl Newcomer {
+impl JoiningNode {
     /// With the token that `torii global members add` made.
     ///
     /// # Errors
@@ -64,8 +64,8 @@ impl Newcomer {
     }
 
     /// Returns the body to send, with the token, to `POST /torii/members/join`.
-    pub fn application(&self) -> Application {
-        Application {
+    pub fn application(&self) -> JoinRequest {
+        JoinRequest {
             certificate_request: self.request.request_pem.clone(),
         }
     }
@@ -77,7 +77,7 @@ impl Newcomer {
     /// When the answer makes no sense or a file cannot be written.
     pub fn settle(
         self,
-        admission: NodeAdmission,
+        admission: JoinResponse,
         folder: &Path,
         store: &Path,
     ) -> Result<(), JoinError> {
@@ -86,7 +86,7 @@ impl Newcomer {
         let name = self.claims.node;
         // Never the number of another who had this name: that one may have voted, and this one would not know it.
         let number = node_id(&format!("{name} {}", uuid::Uuid::new_v4()));
-        let new = NodeFolder {
+        let new = NodeDir {
             cluster: ClusterFile {
                 cluster_id: admission.cluster_id,
                 name,
@@ -108,12 +108,12 @@ impl Newcomer {
 /// and good still. A machine that has joined is often started with the same flags again, long after.
 pub fn moved(token: &str, folder: &Path, now: Timestamp) -> Option<IpAddr> {
     let claims = token::read_node(token).ok()?;
-    let known = NodeFolder::read(folder).ok()?;
+    let known = NodeDir::read(folder).ok()?;
     let good = token::expiry(token)? > now;
     (good && known.cluster.name == claims.node).then_some(claims.address)
 }
 
-impl fmt::Debug for Newcomer {
+impl fmt::Debug for JoiningNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Newcomer")
             .field("name", &self.claims.node)

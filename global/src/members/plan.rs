@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use torii_store::{Member, Membership, Node, Outcome};
 
-use super::peer::MembershipRefusal;
+use super::rpc::MembershipError;
 
 /// The next change on the way of a node into the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,22 +73,22 @@ pub(super) fn news(before: &[Node], member: &Member, invited: bool) -> Option<Ou
 /// Whether a machine may be invited. `alive`: the members that answer.
 ///
 /// # Errors
-/// [`MembershipRefusal::Conflict`], with what to do.
+/// [`MembershipError::Conflict`], with what to do.
 pub(super) fn may_invite(
     nodes: &[Node],
     alive: &BTreeSet<u64>,
     invited: &Member,
-) -> Result<(), MembershipRefusal> {
+) -> Result<(), MembershipError> {
     for node in nodes {
         if node.name == invited.name && alive.contains(&node.id) {
-            return Err(MembershipRefusal::Conflict(format!(
+            return Err(MembershipError::Conflict(format!(
                 "{} is a member and answers at {}: a new node needs a name of its own; to replace this one, stop it first; to move it, \
                  stop it and start it with its new --address",
                 node.name, node.address
             )));
         }
         if node.name != invited.name && node.address == invited.address {
-            return Err(MembershipRefusal::Conflict(format!(
+            return Err(MembershipError::Conflict(format!(
                 "{} is the address of the member {}: every node needs its own",
                 node.address, node.name
             )));
@@ -109,12 +109,12 @@ pub(super) struct Removal {
 /// Plans the removal of a member. `alive`: the members that answer.
 ///
 /// # Errors
-/// [`MembershipRefusal::Missing`], and [`MembershipRefusal::Conflict`] when the others could decide nothing without it.
+/// [`MembershipError::Missing`], and [`MembershipError::Conflict`] when the others could decide nothing without it.
 pub(super) fn remove(
     now: &Membership,
     alive: &BTreeSet<u64>,
     name: &str,
-) -> Result<Removal, MembershipRefusal> {
+) -> Result<Removal, MembershipError> {
     let (gone, left): (Vec<&Node>, Vec<&Node>) =
         now.nodes.iter().partition(|node| node.name == name);
     if gone.is_empty() {
@@ -130,7 +130,7 @@ pub(super) fn remove(
     }
     let voters: Vec<&Node> = left.into_iter().filter(|node| node.voter).collect();
     if voters.is_empty() {
-        return Err(MembershipRefusal::Conflict(format!(
+        return Err(MembershipError::Conflict(format!(
             "{name} is the only node that votes: without it there is no cluster; stop it instead"
         )));
     }
@@ -143,7 +143,7 @@ pub(super) fn remove(
             .collect(),
     );
     if voters.len() - silent.len() < needed {
-        return Err(MembershipRefusal::Conflict(format!(
+        return Err(MembershipError::Conflict(format!(
             "without {name} the cluster would lose its quorum: of the {} nodes left, {needed} must answer, and {} does \
              not; remove or replace that one first",
             voters.len(),
@@ -159,25 +159,25 @@ pub(super) fn remove(
 /// The voter of this name.
 ///
 /// # Errors
-/// [`MembershipRefusal::Missing`] and [`MembershipRefusal::Conflict`].
+/// [`MembershipError::Missing`] and [`MembershipError::Conflict`].
 pub(super) fn leader_to_be<'a>(
     now: &'a Membership,
     name: &str,
-) -> Result<&'a Node, MembershipRefusal> {
+) -> Result<&'a Node, MembershipError> {
     let mut named = now.nodes.iter().filter(|node| node.name == name).peekable();
     if named.peek().is_none() {
         return Err(unknown(now, name));
     }
     named.find(|node| node.voter).ok_or_else(|| {
-        MembershipRefusal::Conflict(format!(
+        MembershipError::Conflict(format!(
             "{name} is a learner: it can lead once it has caught up and votes"
         ))
     })
 }
 
-fn unknown(now: &Membership, name: &str) -> MembershipRefusal {
+fn unknown(now: &Membership, name: &str) -> MembershipError {
     let names: Vec<&str> = now.nodes.iter().map(|node| node.name.as_str()).collect();
-    MembershipRefusal::Missing(format!(
+    MembershipError::Missing(format!(
         "no member is named {name}; there are {}",
         names.join(", ")
     ))
@@ -331,11 +331,11 @@ mod tests {
             Some([1, 2].into())
         );
         let error = remove(&now, &without_c, "b").unwrap_err();
-        assert!(matches!(error, MembershipRefusal::Conflict(_)), "{error}");
+        assert!(matches!(error, MembershipError::Conflict(_)), "{error}");
         assert!(error.to_string().contains("c does not"), "{error}");
         assert!(matches!(
             remove(&now, &all, "x"),
-            Err(MembershipRefusal::Missing(_))
+            Err(MembershipError::Missing(_))
         ));
         let alone = Membership {
             nodes: vec![node(1, "a", true), node(2, "b", false)],
@@ -343,7 +343,7 @@ mod tests {
         };
         assert!(matches!(
             remove(&alone, &all, "a"),
-            Err(MembershipRefusal::Conflict(_))
+            Err(MembershipError::Conflict(_))
         ));
         let learner = remove(&alone, &without_c, "b").unwrap();
         assert_eq!((learner.voters, learner.learners), (None, [2].into()));

@@ -8,15 +8,15 @@ use axum::routing::{delete, get, post};
 use axum::{Extension, Json};
 use serde::de::DeserializeOwned;
 
-use torii_api::{Call, Problem, Routes};
+use torii_api::{AuthenticatedRequest, Problem, Routes};
 use torii_auth::bearer;
-use torii_auth::rights::{Action, Identity};
-use torii_store::{Deed, Outcome};
+use torii_auth::rbac::{Action, Identity};
+use torii_store::{AdminOperation, Outcome};
 
 use super::Members;
-use super::document::{Invite, Removed};
-use super::peer::Question;
-use crate::folder::is_node_name;
+use super::api_types::{JoinTokenRequest, RemoveMemberResponse};
+use super::rpc::MemberRequest;
+use crate::node_dir::is_node_name;
 
 /// The routes.
 pub(crate) fn routes() -> Routes {
@@ -46,14 +46,20 @@ pub(crate) fn routes() -> Routes {
         )
 }
 
-async fn list(Extension(members): Extension<Members>, call: Call) -> Result<Response, Problem> {
+async fn list(
+    Extension(members): Extension<Members>,
+    call: AuthenticatedRequest,
+) -> Result<Response, Problem> {
     call.require(Action::ReadStatus)?;
     Ok(Json(members.list().await).into_response())
 }
 
-async fn invite(Extension(members): Extension<Members>, call: Call) -> Result<Response, Problem> {
+async fn invite(
+    Extension(members): Extension<Members>,
+    call: AuthenticatedRequest,
+) -> Result<Response, Problem> {
     call.require(Action::ManageMembers)?;
-    let invite: Invite = body(&call)?;
+    let invite: JoinTokenRequest = body(&call)?;
     if !is_node_name(&invite.name) {
         let reason = "a node's name has lower-case letters, digits and '-' only";
         return Err(Problem::invalid_field("Invalid request", "name", reason));
@@ -61,12 +67,15 @@ async fn invite(Extension(members): Extension<Members>, call: Call) -> Result<Re
     let invitation = members.invite(&invite).await?;
     // Nobody has the token yet: without a note there is no invitation.
     let by = call.identity.to_string();
-    let deed = Deed::new(by, "Invitation", &invite.name, Outcome::Created);
+    let deed = AdminOperation::new(by, "Invitation", &invite.name, Outcome::Created);
     call.api.store.note(deed).await?;
     Ok(Json(invitation).into_response())
 }
 
-async fn join(Extension(members): Extension<Members>, call: Call) -> Result<Response, Problem> {
+async fn join(
+    Extension(members): Extension<Members>,
+    call: AuthenticatedRequest,
+) -> Result<Response, Problem> {
     call.require(Action::Join)?;
     let Identity::Newcomer { name, address } = &call.identity else {
         return Err(Problem::denied("only an invited machine can join"));
@@ -81,10 +90,10 @@ async fn join(Extension(members): Extension<Members>, call: Call) -> Result<Resp
 async fn remove(
     Extension(members): Extension<Members>,
     Path(name): Path<String>,
-    call: Call,
+    call: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     call.require(Action::ManageMembers)?;
-    let question = Question::Remove {
+    let question = MemberRequest::Remove {
         name: name.clone(),
         by: Some(call.identity.to_string()),
     };
@@ -97,20 +106,20 @@ async fn remove(
          `torii global authority --rotate` makes another one"
     );
     let warnings = vec![keys, authority];
-    Ok(Json(Removed { warnings }).into_response())
+    Ok(Json(RemoveMemberResponse { warnings }).into_response())
 }
 
 async fn lead(
     Extension(members): Extension<Members>,
     Path(name): Path<String>,
-    call: Call,
+    call: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     call.require(Action::ManageMembers)?;
     let by = Some(call.identity.to_string());
-    members.at_leader(Question::Lead { name, by }).await?;
+    members.at_leader(MemberRequest::Lead { name, by }).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-fn body<T: DeserializeOwned>(call: &Call) -> Result<T, Problem> {
+fn body<T: DeserializeOwned>(call: &AuthenticatedRequest) -> Result<T, Problem> {
     serde_json::from_slice(&call.body).map_err(|error| Problem::bad_request(error.to_string()))
 }

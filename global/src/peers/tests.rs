@@ -11,12 +11,12 @@ use torii_store::Member as Peer;
 
 use super::{members, server_tls};
 use crate::dial::Dialer;
-use crate::folder::{ClusterMember, NodeFolder};
 use crate::init::init;
-use crate::status::share::SharedStatus;
-use crate::status::soft::Connection;
+use crate::node_dir::{ClusterMember, NodeDir};
+use crate::status::aggregate::Connection;
+use crate::status::gossip::SharedStatus;
 
-fn cluster(addresses: &[&str]) -> Vec<NodeFolder> {
+fn cluster(addresses: &[&str]) -> Vec<NodeDir> {
     let out = tempfile::tempdir().unwrap();
     let members: Vec<_> = addresses
         .iter()
@@ -29,7 +29,7 @@ fn cluster(addresses: &[&str]) -> Vec<NodeFolder> {
     init(out.path(), &members, torii_runtime::clock::now()).unwrap();
     let folders = members
         .iter()
-        .map(|member| NodeFolder::read(&out.path().join(&member.name)));
+        .map(|member| NodeDir::read(&out.path().join(&member.name)));
     folders.map(Result::unwrap).collect()
 }
 
@@ -43,12 +43,12 @@ fn peers_are_at_the_peer_port_of_each_members_address() {
     assert_eq!(addresses, ["127.0.0.1:5686", "[::1]:5686"]);
 }
 
-fn dialer(folder: &NodeFolder) -> Dialer {
+fn dialer(folder: &NodeDir) -> Dialer {
     Dialer::new(&folder.trusted().unwrap(), &folder.shown().unwrap()).unwrap()
 }
 
 /// A node that tells of its zones, and where.
-async fn serve(folder: &NodeFolder, shared: &SharedStatus, stop: &CancellationToken) -> Peer {
+async fn serve(folder: &NodeDir, shared: &SharedStatus, stop: &CancellationToken) -> Peer {
     let listener = bind("127.0.0.1:0".parse().unwrap(), "tests", "--none")
         .await
         .unwrap();

@@ -5,15 +5,15 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 
-use torii_api::status::Severity;
-use torii_keep::Board;
+use torii_api_types::status::Severity;
 use torii_proto::torii::status::v1::{ProxyReport, ZoneReport};
+use torii_reconcile::ReconcileStatus;
 use torii_runtime::clock;
-use torii_store::{Error, Store, StoreConfig, UnreachedVoter};
+use torii_store::{Error, Store, StoreConfig, UnreachableVoter};
 
 use super::{GlobalRouteState, of_nodes, receipts};
-use crate::status::share::SharedStatus;
-use crate::status::soft::Connection;
+use crate::status::aggregate::Connection;
+use crate::status::gossip::SharedStatus;
 
 fn report(revision: u64, pending: bool) -> ZoneReport {
     ZoneReport {
@@ -48,7 +48,7 @@ async fn global(shared: &SharedStatus, folder: &Path) -> GlobalRouteState {
         warnings: Vec::new(),
         authority: String::new(),
         certificates: tokio::sync::watch::Sender::default().subscribe(),
-        board: Board::default(),
+        board: ReconcileStatus::default(),
     }
 }
 
@@ -95,7 +95,7 @@ async fn a_receipt_is_told_with_each_change_and_ends_when_every_proxy_has_the_re
 /// `torii status --check` ends with 3 for whatever is more than a notice.
 #[test]
 fn a_global_that_cannot_be_written_to_or_is_about_to_is_not_well() {
-    let unreached = UnreachedVoter {
+    let unreached = UnreachableVoter {
         name: "c".to_owned(),
         address: "10.0.0.3:5686".to_owned(),
     };

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use torii_api::change;
+use torii_api::resources::system_change;
 use torii_auth::keys::SigningKey;
+use torii_kds::scope::Changes;
+use torii_kds::scope::{SyncScope, Variant};
+use torii_kds::sender::{FullSnapshot, PeerChanges};
+use torii_kds::{Checkpoint, SyncEntry};
 use torii_resource::registry::KINDS;
 use torii_resource::{KindName, Revision};
 use torii_store::{Batch, View};
-use torii_sync::scope::Changes;
-use torii_sync::scope::{SyncScope, Variant};
-use torii_sync::sender::{Loaded, PeerChanges};
-use torii_sync::{Mark, SyncEntry};
 
 /// Batches whose encoded form is kept, of all variants: zones that follow closely find theirs here.
 const KEPT: usize = 32;
@@ -36,7 +36,7 @@ struct EncodedForms {
 
 impl Encoder {
     /// The complete sets of a state for this variant.
-    pub(crate) fn loaded(&self, variant: Variant, cluster_id: &str, view: &View) -> Loaded {
+    pub(crate) fn loaded(&self, variant: Variant, cluster_id: &str, view: &View) -> FullSnapshot {
         let form = (variant, view.epoch(), view.revision());
         let mut states = lock(&self.0.states);
         let types = match states.get(&variant) {
@@ -48,7 +48,7 @@ impl Encoder {
             }
         };
         let mark = mark(cluster_id, view.epoch(), view.revision());
-        Loaded {
+        FullSnapshot {
             mark,
             types,
             // A Torii zone guards itself, and what it has of these kinds has no effect.
@@ -82,7 +82,7 @@ impl Encoder {
 fn complete(view: &View) -> BTreeSet<KindName> {
     let kinds = KINDS.iter().map(|kind| &kind.descriptor);
     kinds
-        .filter(|kind| kind.sync.consumed_by_zone && change::is_complete(view, kind))
+        .filter(|kind| kind.sync.consumed_by_zone && system_change::is_complete(view, kind))
         .map(|kind| KindName::new(kind.name))
         .collect()
 }
@@ -92,8 +92,8 @@ fn lock<T>(known: &Mutex<T>) -> MutexGuard<'_, T> {
     known.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn mark(cluster_id: &str, epoch: u64, revision: Revision) -> Mark {
-    Mark {
+fn mark(cluster_id: &str, epoch: u64, revision: Revision) -> Checkpoint {
+    Checkpoint {
         cluster_id: cluster_id.to_owned(),
         epoch,
         revision,

@@ -8,17 +8,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use prost::Message as _;
 
-use torii_api::change;
+use torii_api::resources::system_change;
+use torii_kds::WireKey;
+use torii_kds::receiver::Transaction;
+use torii_kds::scope::SyncOrigin;
 use torii_resource::kinds::{Dataplane, Mesh, ZoneIngress};
 use torii_resource::meta::label;
 use torii_resource::name::hashed;
-use torii_resource::{Audience, Kind as _, KindName, Resource, ResourceKey, registry};
+use torii_resource::{Kind as _, KindName, Resource, ResourceKey, ZoneSelection, registry};
 use torii_store::{Change, Proposal, View};
-use torii_sync::WireKey;
-use torii_sync::receiver::Transaction;
-use torii_sync::scope::SyncOrigin;
 
-use super::homes;
+use super::mesh_placement;
 
 /// Result of a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub(super) fn plan(
     for (kind, change) in &transaction.types {
         for key in &change.removals {
             if let Some(stored) = owned(view, zone, origin, kind, key) {
-                changes.insert(stored.key.clone(), change::remove(stored));
+                changes.insert(stored.key.clone(), system_change::remove(stored));
             }
         }
         // After the removals: the same stored key may be meant by both, and then it stays.
@@ -71,18 +71,18 @@ pub(super) fn plan(
         .into_iter()
         .flat_map(|proxies| proxies.upserts.values());
     let meshes: BTreeSet<String> = proxies.map(|proxy| proxy.key.mesh.clone()).collect();
-    for change in homes::settled(view, meshes, zone) {
+    for change in mesh_placement::settled(view, meshes, zone) {
         changes.insert(change.key.clone(), change);
     }
     // What zones have for each other: the first of a kind makes the global's set one to go by.
     let forwarded = transaction.types.iter().filter_map(|(kind, change)| {
         let kind = &registry::by_name(kind.as_str())?.descriptor;
         let brings = kind.sync.is_forwarded() && !change.upserts.is_empty();
-        brings.then(|| change::in_use(view, kind)).flatten()
+        brings.then(|| system_change::in_use(view, kind)).flatten()
     });
     let marks = forwarded.chain(remember).collect();
     IngestPlan {
-        proposals: change::proposals(changes.into_values().collect(), marks),
+        proposals: system_change::proposals(changes.into_values().collect(), marks),
         refused,
     }
 }
@@ -114,7 +114,7 @@ fn upsert(
     }
     let key = adopted.key.clone();
     let stored = view.get(&key).map(|stored| &**stored);
-    Ok((key, change::copy(adopted, stored)))
+    Ok((key, system_change::copy(adopted, stored)))
 }
 
 /// Whether a zone may have this for others. Of a ZoneIngress only the services of meshes that are for the zone stay: the zones of
@@ -122,7 +122,7 @@ fn upsert(
 fn keeps_to_its_meshes(view: &View, zone: &str, resource: &mut Resource) -> bool {
     let is_open = |mesh: &str| {
         let mesh = view.get(&ResourceKey::of::<Mesh>("", mesh));
-        mesh.is_none_or(|mesh| Audience::of(&mesh.labels).has(zone))
+        mesh.is_none_or(|mesh| ZoneSelection::of(&mesh.labels).has(zone))
     };
     let kind = registry::by_name(resource.key.kind.as_str());
     if !kind.is_some_and(|kind| kind.descriptor.sync.is_forwarded()) {

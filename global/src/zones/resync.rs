@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use torii_resource::kinds::{Mesh, Zone};
 use torii_resource::meta::label;
 use torii_resource::{Kind as _, Resource};
-use torii_store::{Changed, FeedEvent, Store};
+use torii_store::{ResourceChange, Store, StoreEvent};
 
-use super::roster::{Direction, Roster};
+use super::registry::{Direction, ZoneRegistry};
 
 const REPLACED: &str = "a backup has taken the place of what the zone had told, or this node was far behind: the zone tells it again";
 const DELETED: &str = "the Zone was deleted while the zone is connected: it begins anew";
@@ -16,11 +16,11 @@ const RETURNED: &str =
     "a mesh is there again, but not what the zone had in it: the zone tells it again";
 
 /// Ends the streams of such zones at this node, until the store stops.
-pub(crate) async fn resync(store: Store, roster: Roster) {
+pub(crate) async fn resync(store: Store, roster: ZoneRegistry) {
     let mut feed = store.watch(store.view().revision());
     let mut meshes = DeletedMeshes::default();
     while let Some(event) = feed.next().await {
-        let FeedEvent::Batch(batch) = event else {
+        let StoreEvent::Batch(batch) = event else {
             roster.end(REPLACED, |_, direction| direction == Direction::Up);
             continue;
         };
@@ -38,7 +38,7 @@ pub(crate) async fn resync(store: Store, roster: Roster) {
     }
 }
 
-fn deleted_zones(changes: &[Changed]) -> BTreeSet<&str> {
+fn deleted_zones(changes: &[ResourceChange]) -> BTreeSet<&str> {
     let zones = changes.iter().filter(|changed| {
         changed.key.kind.as_str() == Zone::DESCRIPTOR.name && changed.after.is_none()
     });
@@ -51,9 +51,9 @@ struct DeletedMeshes(BTreeMap<String, BTreeSet<String>>);
 
 impl DeletedMeshes {
     /// Learns of changes. Returns the zones that had something in a mesh that is there again. PURE.
-    fn follow(&mut self, changes: &[Changed]) -> BTreeSet<String> {
+    fn follow(&mut self, changes: &[ResourceChange]) -> BTreeSet<String> {
         let mut lacking = BTreeSet::new();
-        for Changed { key, before, after } in changes {
+        for ResourceChange { key, before, after } in changes {
             if key.kind.as_str() != Mesh::DESCRIPTOR.name {
                 continue;
             }
@@ -66,7 +66,7 @@ impl DeletedMeshes {
         if self.0.is_empty() {
             return lacking;
         }
-        for Changed { key, before, after } in changes {
+        for ResourceChange { key, before, after } in changes {
             if let (Some(before), None) = (before, after)
                 && let Some(zones) = self.0.get_mut(&key.mesh)
             {
@@ -107,10 +107,10 @@ mod tests {
             let key = resource.key.clone();
             let (now, other) = (Some(Arc::new(resource)), None);
             let (before, after) = if is_there { (other, now) } else { (now, other) };
-            Changed { key, before, after }
+            ResourceChange { key, before, after }
         };
         let mut meshes = DeletedMeshes::default();
-        let mut follow = |changes: Vec<Changed>| Vec::from_iter(meshes.follow(&changes));
+        let mut follow = |changes: Vec<ResourceChange>| Vec::from_iter(meshes.follow(&changes));
         let gone = |resource| change(resource, false);
         assert!(follow(vec![gone(of_zone("a", "north"))]).is_empty());
         assert!(follow(vec![gone(of_zone("a", "east")), gone(mesh("a"))]).is_empty());

@@ -10,7 +10,9 @@ use tonic::codec::CompressionEncoding;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
-use torii_api::door::prove_first;
+use torii_api::authn::authn_layer::prove_first;
+use torii_kds::driver;
+use torii_kds::kuma::{MESSAGE_LIMIT, ZoneInstanceId};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_proto::kuma::mesh::v1alpha1::global_kds_service_server::{
     GlobalKdsService, GlobalKdsServiceServer,
@@ -22,27 +24,29 @@ use torii_proto::kuma::mesh::v1alpha1::{
 };
 use torii_proto::torii::status::v1::zone_status_server::{ZoneStatus, ZoneStatusServer};
 use torii_proto::torii::status::v1::{Answer, Question, ReportAck, Vouched, Voucher, ZoneReport};
-use torii_runtime::Refusals;
-use torii_sync::kuma::{MESSAGE_LIMIT, Process};
-use torii_sync::pump;
+use torii_runtime::RejectionLog;
 
-use super::accept::{Accepted, may_synchronise, taken};
-use super::questions::{Dialect, KumaDumps, ToriiQuestions};
-use super::roster::{Direction, StreamSeat};
-use super::state::Zones;
-use super::{down, questions, reports, up, vouchers};
+use super::authn::{AuthenticatedZone, may_synchronise, taken};
+use super::query_stream::{KumaQueryProtocol, QueryProtocol, ToriiQueryProtocol};
+use super::registry::{Direction, StreamRegistration};
+use super::state::KdsServerState;
+use super::{attestation, global_to_zone, query_stream, status_stream, zone_to_global};
 
-impl Zones {
+impl KdsServerState {
     /// The zone that calls, as the door in front of this port has let it in.
-    fn accepted<T>(request: &Request<T>) -> Result<Accepted, Status> {
-        let accepted = request.extensions().get::<Accepted>();
+    fn accepted<T>(request: &Request<T>) -> Result<AuthenticatedZone, Status> {
+        let accepted = request.extensions().get::<AuthenticatedZone>();
         let accepted = accepted.ok_or_else(|| Status::unauthenticated("no proof"))?;
         may_synchronise(accepted)?;
         Ok(accepted.clone())
     }
 
     /// A place for a stream, unless another zone of the same name is here, or at another node.
-    fn seat(&self, accepted: &Accepted, direction: Direction) -> Result<StreamSeat, Status> {
+    fn seat(
+        &self,
+        accepted: &AuthenticatedZone,
+        direction: Direction,
+    ) -> Result<StreamRegistration, Status> {
         let (zone, process) = (&accepted.zone, accepted.headers.process.as_ref());
         let present = match self.shared.elsewhere(zone, process) {
             Some(present) => Some(present),
@@ -51,7 +55,7 @@ impl Zones {
                 Err(present) => present,
             },
         };
-        let address = |process: Option<&Process>| {
+        let address = |process: Option<&ZoneInstanceId>| {
             process.map_or_else(
                 || "an address of its own".to_owned(),
                 |it| it.address.to_string(),
@@ -69,7 +73,7 @@ impl Zones {
 }
 
 /// Router of the KDS port.
-pub(crate) fn router(zones: &Zones) -> Router {
+pub(crate) fn router(zones: &KdsServerState) -> Router {
     let sync = KDSSyncServiceServer::new(zones.clone())
         .accept_compressed(CompressionEncoding::Gzip)
         .max_decoding_message_size(MESSAGE_LIMIT)
@@ -86,23 +90,23 @@ pub(crate) fn router(zones: &Zones) -> Router {
         .add_service(status)
         .prepare()
         .into_axum_router();
-    prove_first(services, zones.clone(), Refusals::new("kds"))
+    prove_first(services, zones.clone(), RejectionLog::new("kds"))
 }
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-impl Zones {
+impl KdsServerState {
     /// Opens the stream on which a zone is asked.
-    fn ask<D: Dialect + 'static>(
+    fn ask<D: QueryProtocol + 'static>(
         &self,
         request: Request<Streaming<D::Response>>,
     ) -> Result<Response<Answers<D::Request>>, Status> {
         let accepted = Self::accepted(&request)?;
         let seat = self.seat(&accepted, Direction::Questions)?;
-        let (queue, asked) = mpsc::channel(questions::QUEUE);
+        let (queue, asked) = mpsc::channel(query_stream::QUEUE);
         let (end, ended) = oneshot::channel();
         let answers = request.into_inner();
-        tokio::spawn(questions::serve::<D>(
+        tokio::spawn(query_stream::serve::<D>(
             self.clone(),
             accepted,
             seat,
@@ -111,12 +115,12 @@ impl Zones {
             end,
         ));
         let questions = ReceiverStream::new(asked);
-        Ok(Response::new(Box::pin(pump::served(questions, ended))))
+        Ok(Response::new(Box::pin(driver::served(questions, ended))))
     }
 }
 
 #[tonic::async_trait]
-impl KDSSyncService for Zones {
+impl KDSSyncService for KdsServerState {
     type GlobalToZoneSyncStream = Answers<DeltaDiscoveryResponse>;
     type ZoneToGlobalSyncStream = Answers<DeltaDiscoveryRequest>;
 
@@ -126,10 +130,10 @@ impl KDSSyncService for Zones {
     ) -> Result<Response<Self::GlobalToZoneSyncStream>, Status> {
         let accepted = Self::accepted(&request)?;
         let seat = self.seat(&accepted, Direction::Down)?;
-        let (queue, responses) = mpsc::channel(pump::QUEUE);
+        let (queue, responses) = mpsc::channel(driver::QUEUE);
         let (end, ended) = oneshot::channel();
         let requests = request.into_inner();
-        tokio::spawn(down::serve(
+        tokio::spawn(global_to_zone::serve(
             self.clone(),
             accepted,
             seat,
@@ -137,8 +141,8 @@ impl KDSSyncService for Zones {
             queue,
             end,
         ));
-        let responses = pump::responses(responses, "global".to_owned());
-        Ok(Response::new(Box::pin(pump::served(responses, ended))))
+        let responses = driver::responses(responses, "global".to_owned());
+        Ok(Response::new(Box::pin(driver::served(responses, ended))))
     }
 
     async fn zone_to_global_sync(
@@ -147,11 +151,11 @@ impl KDSSyncService for Zones {
     ) -> Result<Response<Self::ZoneToGlobalSyncStream>, Status> {
         let accepted = Self::accepted(&request)?;
         let seat = self.seat(&accepted, Direction::Up)?;
-        let (queue, requests) = mpsc::channel(pump::QUEUE);
+        let (queue, requests) = mpsc::channel(driver::QUEUE);
         let (end, ended) = oneshot::channel();
-        let node = up::node(self, &accepted.zone);
+        let node = zone_to_global::node(self, &accepted.zone);
         let responses = request.into_inner();
-        tokio::spawn(up::serve(
+        tokio::spawn(zone_to_global::serve(
             self.clone(),
             accepted,
             seat,
@@ -159,8 +163,8 @@ impl KDSSyncService for Zones {
             queue,
             end,
         ));
-        let requests = pump::requests(requests, node);
-        Ok(Response::new(Box::pin(pump::served(requests, ended))))
+        let requests = driver::requests(requests, node);
+        Ok(Response::new(Box::pin(driver::served(requests, ended))))
     }
 }
 
@@ -168,7 +172,7 @@ impl KDSSyncService for Zones {
 const NOT_OFFERED: &str = "this global does not ask zones about their proxies";
 
 #[tonic::async_trait]
-impl GlobalKdsService for Zones {
+impl GlobalKdsService for KdsServerState {
     type StreamXDSConfigsStream = Answers<XdsConfigRequest>;
     type StreamStatsStream = Answers<StatsRequest>;
     type StreamClustersStream = Answers<ClustersRequest>;
@@ -177,7 +181,7 @@ impl GlobalKdsService for Zones {
         &self,
         request: Request<Streaming<XdsConfigResponse>>,
     ) -> Result<Response<Self::StreamXDSConfigsStream>, Status> {
-        self.ask::<KumaDumps>(request)
+        self.ask::<KumaQueryProtocol>(request)
     }
 
     async fn stream_stats(
@@ -209,7 +213,7 @@ impl GlobalKdsService for Zones {
 }
 
 #[tonic::async_trait]
-impl ZoneStatus for Zones {
+impl ZoneStatus for KdsServerState {
     type ReportStream = Answers<ReportAck>;
     type AnswersStream = Answers<Question>;
 
@@ -219,10 +223,10 @@ impl ZoneStatus for Zones {
     ) -> Result<Response<Self::ReportStream>, Status> {
         let accepted = Self::accepted(&request)?;
         let seat = self.seat(&accepted, Direction::Status)?;
-        let (acks, answers) = mpsc::channel(reports::QUEUE);
+        let (acks, answers) = mpsc::channel(status_stream::QUEUE);
         let (end, ended) = oneshot::channel();
         let reports = request.into_inner();
-        tokio::spawn(reports::serve(
+        tokio::spawn(status_stream::serve(
             self.clone(),
             accepted,
             seat,
@@ -230,7 +234,7 @@ impl ZoneStatus for Zones {
             acks,
             end,
         ));
-        Ok(Response::new(Box::pin(pump::served(
+        Ok(Response::new(Box::pin(driver::served(
             ReceiverStream::new(answers),
             ended,
         ))))
@@ -240,12 +244,12 @@ impl ZoneStatus for Zones {
         &self,
         request: Request<Streaming<Answer>>,
     ) -> Result<Response<Self::AnswersStream>, Status> {
-        self.ask::<ToriiQuestions>(request)
+        self.ask::<ToriiQueryProtocol>(request)
     }
 
     async fn vouch(&self, request: Request<Voucher>) -> Result<Response<Vouched>, Status> {
         let accepted = Self::accepted(&request)?;
-        vouchers::take(self, &accepted, &request.into_inner().token).await?;
+        attestation::take(self, &accepted, &request.into_inner().token).await?;
         Ok(Response::new(Vouched {}))
     }
 }

@@ -3,22 +3,22 @@
 use jiff::SignedDuration;
 use tonic::Status;
 
-use torii_api::{AccessEnded, change, ended};
+use torii_api::{ReauthError, ended, resources::system_change};
 use torii_proto::kuma::system::v1alpha1 as system;
 use torii_resource::kinds::Zone;
 use torii_resource::{Resource, ResourceKey};
 use torii_runtime::clock;
 use torii_store::{Error as StoreError, Proposal};
 
-use super::accept::Accepted;
-use super::roster::StreamSeat;
-use super::state::Zones;
+use super::authn::AuthenticatedZone;
+use super::registry::StreamRegistration;
+use super::state::KdsServerState;
 
 /// Time for which a zone is new: all streams of its first connection are open by then.
 const NEW: SignedDuration = SignedDuration::from_secs(60);
 
 /// The Zone resource exists before anything of the zone does (kds §10.2 P14).
-pub(super) async fn ensure_zone(zones: &Zones, name: &str) -> Result<(), StoreError> {
+pub(super) async fn ensure_zone(zones: &KdsServerState, name: &str) -> Result<(), StoreError> {
     if zones
         .store
         .view()
@@ -31,7 +31,9 @@ pub(super) async fn ensure_zone(zones: &Zones, name: &str) -> Result<(), StoreEr
         enabled: Some(true),
     };
     let proposal = Proposal {
-        changes: vec![change::create(Resource::new::<Zone>("", name, &spec))],
+        changes: vec![system_change::create(Resource::new::<Zone>(
+            "", name, &spec,
+        ))],
         by: format!("zone {name}"),
         ..Proposal::default()
     };
@@ -43,7 +45,7 @@ pub(super) async fn ensure_zone(zones: &Zones, name: &str) -> Result<(), StoreEr
 }
 
 /// Whether the zone has come here for the first time just now, so that it has nothing of this global.
-pub(super) fn is_new(zones: &Zones, name: &str) -> bool {
+pub(super) fn is_new(zones: &KdsServerState, name: &str) -> bool {
     let key = ResourceKey::of::<Zone>("", name);
     let view = zones.store.view();
     view.get(&key)
@@ -53,17 +55,17 @@ pub(super) fn is_new(zones: &Zones, name: &str) -> bool {
 /// Runs a stream until it ends by itself, or something ends it: a newer one, a state that it has to begin anew with, a token that
 /// is not valid any more, the end of the process.
 pub(super) async fn until_ended(
-    zones: &Zones,
-    accepted: &Accepted,
-    seat: &StreamSeat,
+    zones: &KdsServerState,
+    accepted: &AuthenticatedZone,
+    seat: &StreamRegistration,
     streaming: impl Future<Output = Status>,
 ) -> Status {
     tokio::select! {
         status = streaming => status,
         reason = seat.ended() => Status::unavailable(reason),
         ended = ended(accepted.proof.clone(), zones.keys.clone()) => match ended {
-            AccessEnded::Token(error) => Status::unauthenticated(error.told()),
-            AccessEnded::Stopped => Status::unavailable(ended.to_string()),
+            ReauthError::Token(error) => Status::unauthenticated(error.told()),
+            ReauthError::Stopped => Status::unavailable(ended.to_string()),
         },
         () = zones.stop.cancelled() => Status::unavailable("this global node shuts down; reconnect to another"),
     }

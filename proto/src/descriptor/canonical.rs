@@ -4,12 +4,12 @@ use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use prost_reflect::{DynamicMessage, FieldDescriptor, MapKey, Value};
 
-use super::{untyped, walk};
+use super::{empty_any, walk};
 
 /// The message's bytes: fields in order of number, maps in order of key, unknown fields last as they came.
 pub(super) fn encode(message: &DynamicMessage) -> Vec<u8> {
     let mut bytes = Vec::new();
-    if untyped::is_stand_in(message) {
+    if empty_any::is_stand_in(message) {
         return bytes;
     }
     let opened = walk::opened(message).map(|inner| encode(&inner));

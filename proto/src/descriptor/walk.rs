@@ -21,12 +21,12 @@ pub(super) fn opened(any: &DynamicMessage) -> Option<DynamicMessage> {
 
 /// The field in which a text is found.
 #[derive(Clone, Copy, Debug)]
-pub struct Place<'a> {
+pub struct FieldLocation<'a> {
     message: &'a DynamicMessage,
     field: &'a str,
 }
 
-impl Place<'_> {
+impl FieldLocation<'_> {
     /// Whether it is this field of this message, which is given with its full name.
     pub fn is(&self, message: &str, field: &str) -> bool {
         self.field == field && self.message.descriptor().full_name() == message
@@ -41,19 +41,19 @@ impl Place<'_> {
     }
 }
 
-impl fmt::Display for Place<'_> {
+impl fmt::Display for FieldLocation<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.message.descriptor().name(), self.field)
     }
 }
 
 /// Every text of a message.
-pub(super) fn texts(message: &DynamicMessage, visit: &mut dyn FnMut(Place<'_>, &str)) {
+pub(super) fn texts(message: &DynamicMessage, visit: &mut dyn FnMut(FieldLocation<'_>, &str)) {
     if let Some(inner) = opened(message) {
         return texts(&inner, visit);
     }
     for (field, value) in message.fields() {
-        let place = Place {
+        let place = FieldLocation {
             message,
             field: field.name(),
         };

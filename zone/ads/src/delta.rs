@@ -4,11 +4,11 @@ use prost::Message as _;
 
 use torii_proto::envoy::config::core::v3::{ControlPlane, Node};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
-use torii_render::{Part, TypeUrl};
+use torii_render::{TypeUrl, XdsResource};
 
 use crate::frames::{FrameWriter, Framed, field_len};
 use crate::message::{Acknowledgement, SessionRequest, SessionResponse};
-use crate::session::Dialect;
+use crate::session::XdsVariant;
 use crate::stream::XdsProtocol;
 
 /// `DeltaAggregatedResources`. It has no state of its own.
@@ -17,7 +17,7 @@ pub(crate) struct Delta;
 
 impl XdsProtocol for Delta {
     type In = DeltaDiscoveryRequest;
-    const DIALECT: Dialect = Dialect::Delta;
+    const DIALECT: XdsVariant = XdsVariant::Delta;
 
     fn type_url(message: &Self::In) -> &str {
         &message.type_url
@@ -92,7 +92,7 @@ struct Sizes {
 }
 
 impl Sizes {
-    fn of(of: TypeUrl, part: &Part) -> Self {
+    fn of(of: TypeUrl, part: &XdsResource) -> Self {
         let any = field_len(TYPE_URL, of.as_str().len()) + field_len(VALUE, part.body.len());
         let resource = field_len(VERSION, part.version.as_str().len())
             + field_len(NAME, part.name.len())
@@ -124,10 +124,10 @@ mod tests {
     #[test]
     fn a_response_decodes_to_its_parts_whatever_their_size() {
         let sizes = [0, 1, 127, 128, 4095, 4096, 20_000];
-        let parts: Vec<Arc<Part>> = sizes
+        let parts: Vec<Arc<XdsResource>> = sizes
             .iter()
             .map(|size| {
-                Arc::new(Part::from_body(
+                Arc::new(XdsResource::from_body(
                     format!("part-{size}"),
                     Bytes::from(vec![7; *size]),
                 ))

@@ -1,7 +1,7 @@
 //! xDS for data plane proxies: the aggregated discovery service, delta first, state of the world for clients that ask it.
 //!
 //! [`Session`] decides: what a proxy gets, in which order, what waits for what, what is rejected and left alone. It is
-//! pure: an [`SessionEvent`] goes in, [`SessionAction`]s come out. [`AdsServer`] is the thin tonic shell around it, [`Reports`] is
+//! pure: an [`SessionEvent`] goes in, [`SessionAction`]s come out. [`AdsServer`] is the thin tonic shell around it, [`ProxyStatusTable`] is
 //! where the rest of the zone reads how far each proxy is. Who may connect and what a proxy shall hold come in through
 //! [`Admission`]: this crate knows no tokens, no store and no generators.
 //!
@@ -33,27 +33,27 @@
 //! assert_eq!(session.standing().acknowledged, Revision(7));
 //! ```
 
+mod access_log_pipe;
 mod delta;
+mod dp_features;
 mod frames;
+mod lrs_extension;
 mod message;
 pub mod metrics;
-mod pipe;
-mod program;
-mod report;
 mod server;
 mod service;
 mod session;
 mod sotw;
+mod status;
 mod stream;
-mod unreported;
 
+pub use access_log_pipe::access_log_path;
+pub use lrs_extension::{ExtraEndpointStats, supplement};
 pub use message::{
-    Acknowledgement, Desired, ProxyEvent, ProxyProgress, Rejection, SessionAction, SessionEvent,
-    SessionRequest, SessionResponse, Timer,
+    Acknowledgement, DesiredConfig, ProxyEvent, ProxyProgress, Rejection, SessionAction,
+    SessionEvent, SessionRequest, SessionResponse, Timer,
 };
-pub use pipe::access_log_path;
-pub use report::{Absence, ProxyReporter, ProxyStatus, Reports};
 pub use server::{Admission, AdsServer, FirstRequest, ProxyStream};
 pub use service::AdsService;
-pub use session::{DEFAULT_HOLD, Dialect, Session};
-pub use unreported::{Unreported, supplement};
+pub use session::{DEFAULT_HOLD, Session, XdsVariant};
+pub use status::{DisconnectReason, ProxyReporter, ProxyStatus, ProxyStatusTable};

@@ -5,16 +5,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use torii_render::{Part, Parts, TypeUrl};
+use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 use torii_resource::Revision;
 
 /// State that a proxy shall hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Desired {
+pub struct DesiredConfig {
     /// Revision of the global that it was generated from: what gets acknowledged.
     pub revision: Revision,
     /// Everything generated for the proxy.
-    pub parts: Arc<Parts>,
+    pub parts: Arc<XdsSnapshot>,
 }
 
 /// A request of either protocol (delta, state of the world) in one form.
@@ -62,11 +62,11 @@ pub struct SessionResponse {
     /// A counter per stream over all types, from 1.
     pub nonce: u64,
     /// New or changed resources.
-    pub upserts: Vec<Arc<Part>>,
+    pub upserts: Vec<Arc<XdsResource>>,
     /// Names that do not exist (any more).
     pub removals: Vec<Arc<str>>,
     /// State of the world only: everything of the type that the proxy holds once it has taken this response in.
-    pub set: Option<Vec<Arc<Part>>>,
+    pub set: Option<Vec<Arc<XdsResource>>>,
 }
 
 /// Events of a session.
@@ -75,7 +75,7 @@ pub enum SessionEvent {
     /// The proxy sent something.
     Request(SessionRequest),
     /// A new desired state.
-    Desired(Arc<Desired>),
+    Desired(Arc<DesiredConfig>),
     /// The time of a timer set by [`SessionAction::SetTimer`] is up.
     Expired(Timer),
 }

@@ -132,20 +132,20 @@ mod tests {
     use std::collections::BTreeSet;
     use std::sync::Arc;
 
-    use torii_render::Parts;
+    use torii_render::XdsSnapshot;
 
     use super::*;
-    use crate::message::{Desired, SessionEvent};
-    use crate::session::{Dialect, Session};
+    use crate::message::{DesiredConfig, SessionEvent};
+    use crate::session::{Session, XdsVariant};
 
     /// The next change may be hours away.
     #[test]
     fn a_state_in_which_nothing_differs_is_measured_at_once() {
-        let (mut session, mut times) = (Session::new(Dialect::Delta), StageTimes::default());
+        let (mut session, mut times) = (Session::new(XdsVariant::Delta), StageTimes::default());
         for _ in 0..2 {
-            let desired = Desired {
+            let desired = DesiredConfig {
                 revision: Revision(7),
-                parts: Arc::new(Parts::new()),
+                parts: Arc::new(XdsSnapshot::new()),
             };
             times.received(desired.revision);
             session.handle(SessionEvent::Desired(Arc::new(desired)));

@@ -19,17 +19,17 @@ use torii_mesh::ProxyId;
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::config::core::v3::node::UserAgentVersionType;
 use torii_proto::envoy::google::protobuf::Struct;
-use torii_render::Program;
-use torii_runtime::refusals::{foreign, words};
+use torii_render::DataplaneFeatures;
+use torii_runtime::rejection_log::{foreign, words};
 
+use crate::dp_features;
 use crate::frames::Framed;
-use crate::message::Desired;
+use crate::message::DesiredConfig;
 use crate::metrics::OpenStream;
-use crate::program;
-use crate::report::Reports;
 use crate::service::AdsService;
 use crate::session::DEFAULT_HOLD;
-use crate::stream::{Pump, ResponseSender, XdsProtocol, going};
+use crate::status::ProxyStatusTable;
+use crate::stream::{ResponseSender, StreamDriver, XdsProtocol, going};
 
 /// Responses that may wait for the connection.
 const QUEUE: usize = 16;
@@ -48,8 +48,8 @@ pub struct FirstRequest {
 
 impl FirstRequest {
     /// Data plane program of the client: all that it does itself.
-    pub fn program(&self) -> Program {
-        program::of(&self.node_id, self.metadata.as_ref())
+    pub fn program(&self) -> DataplaneFeatures {
+        dp_features::of(&self.node_id, self.metadata.as_ref())
     }
 }
 
@@ -69,7 +69,7 @@ pub struct ProxyStream {
     pub key: ProxyId,
     /// Desired state of the proxy; none until it has been generated. When the sender is dropped the stream ends with
     /// UNAVAILABLE.
-    pub desired: watch::Receiver<Option<Arc<Desired>>>,
+    pub desired: watch::Receiver<Option<Arc<DesiredConfig>>>,
     /// Resolves when the proxy may not have the stream any more, to what it is told then.
     pub ended: Pin<Box<dyn Future<Output = Status> + Send>>,
     /// Cancelled when the client has ended its side in good order: no Envoy does so by itself, `torii dp run` does when
@@ -130,7 +130,7 @@ pub struct AdsServer<A> {
 
 struct Shared<A> {
     admission: A,
-    reports: Reports,
+    reports: ProxyStatusTable,
     identifier: Arc<str>,
     hold: Duration,
     shutdown: CancellationToken,
@@ -158,7 +158,7 @@ impl<A: Admission> AdsServer<A> {
     /// A server that is known as `identifier` to its clients and ends its streams when `shutdown` is cancelled.
     pub fn new(
         admission: A,
-        reports: Reports,
+        reports: ProxyStatusTable,
         identifier: &str,
         shutdown: CancellationToken,
     ) -> Self {
@@ -168,7 +168,7 @@ impl<A: Admission> AdsServer<A> {
     /// The same with another limit for how long a route is held for a cluster that does not get warm.
     pub fn with_hold(
         admission: A,
-        reports: Reports,
+        reports: ProxyStatusTable,
         identifier: &str,
         shutdown: CancellationToken,
         hold: Duration,
@@ -226,7 +226,7 @@ impl<A: Admission> AdsServer<A> {
 
 /// A stream whose proxy was let in.
 struct Begun<W: XdsProtocol> {
-    pump: Box<Pump<W>>,
+    pump: Box<StreamDriver<W>>,
     first: Box<W::In>,
     ended: Pin<Box<dyn Future<Output = Status> + Send>>,
     guard: Box<dyn Any + Send>,
@@ -282,7 +282,7 @@ impl<A: Admission> Shared<A> {
             guard,
         } = admitted;
         tracing::info!(proxy = %key, envoy = %foreign(&first.envoy_version), protocol = ?W::DIALECT, "xDS stream begins");
-        let pump = Pump::<W> {
+        let pump = StreamDriver::<W> {
             inbound,
             left,
             outbound,

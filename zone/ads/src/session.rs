@@ -2,39 +2,41 @@
 //!
 //! The session compares what Envoy holds with what it shall hold, and sends whatever may go now; every event is
 //! followed by the same comparison ([`plan`]), so that nothing depends on the order in which things happened. What may
-//! not go yet is decided in [`gate`], what new listeners need in [`opening`], what may leave in [`leave`], what an ACK or NACK means in [`verdict`], how far the proxy is in [`progress`], when
+//! not go yet is decided in [`warming`], what new listeners need in [`new_listeners`], what may leave in [`removal`], what an ACK or NACK means in [`ack`], how far the proxy is in [`progress`], when
 //! something is tried again in [`wake`]. Rules: choices §4. It reads no clock: time comes as
 //! [`SessionEvent::Expired`].
 
-mod book;
-mod gate;
-mod leave;
-mod opening;
+mod ack;
+mod new_listeners;
 mod plan;
 mod progress;
-mod verdict;
-mod wake;
+mod removal;
+mod timers;
+mod type_state;
+mod warming;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use torii_render::{Parts, TypeUrl};
+use torii_render::{TypeUrl, XdsSnapshot};
 
-use crate::message::{Desired, ProxyProgress, SessionAction, SessionEvent, SessionRequest, Timer};
+use crate::message::{
+    DesiredConfig, ProxyProgress, SessionAction, SessionEvent, SessionRequest, Timer,
+};
 
-use book::Book;
-use gate::Warmth;
-use leave::Leaving;
-use opening::NamesWait;
+use new_listeners::DnsTableBarrier;
 use progress::Progress;
-use wake::Wake;
+use removal::PendingRemovals;
+use timers::SessionTimers;
+use type_state::TypeState;
+use warming::WarmingState;
 
 /// Time that a route or listener is held for a cluster that does not get warm.
 pub const DEFAULT_HOLD: Duration = Duration::from_secs(2);
 
 /// Variant of the xDS protocol that the client speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Dialect {
+pub enum XdsVariant {
     /// `DeltaAggregatedResources`.
     Delta,
     /// `StreamAggregatedResources`: clusters and listeners come as full sets, and there is no removal of other types.
@@ -44,14 +46,14 @@ pub enum Dialect {
 /// The machine of one stream. Make a new one for every stream.
 #[derive(Debug)]
 pub struct Session {
-    dialect: Dialect,
-    desired: Option<Arc<Desired>>,
-    books: [Book; TypeUrl::ALL.len()],
-    warmth: Warmth,
-    names: NamesWait,
-    leaving: Leaving,
+    dialect: XdsVariant,
+    desired: Option<Arc<DesiredConfig>>,
+    books: [TypeState; TypeUrl::ALL.len()],
+    warmth: WarmingState,
+    names: DnsTableBarrier,
+    leaving: PendingRemovals,
     progress: Progress,
-    wake: Wake,
+    wake: SessionTimers,
     nonce: u64,
     standing: ProxyProgress,
     overfull: bool,
@@ -59,16 +61,16 @@ pub struct Session {
 
 impl Session {
     /// A session of a stream on which nothing has been said yet.
-    pub fn new(dialect: Dialect) -> Self {
+    pub fn new(dialect: XdsVariant) -> Self {
         Self {
             dialect,
             desired: None,
             books: Default::default(),
-            warmth: Warmth::default(),
-            names: NamesWait::default(),
-            leaving: Leaving::default(),
+            warmth: WarmingState::default(),
+            names: DnsTableBarrier::default(),
+            leaving: PendingRemovals::default(),
             progress: Progress::default(),
-            wake: Wake::default(),
+            wake: SessionTimers::default(),
             nonce: 0,
             standing: ProxyProgress::default(),
             overfull: false,
@@ -144,7 +146,7 @@ impl Session {
     }
 
     /// Takes a newer desired state; an older one is ignored, so that an Envoy never goes back. Returns whether it was taken.
-    fn on_desired(&mut self, desired: Arc<Desired>) -> bool {
+    fn on_desired(&mut self, desired: Arc<DesiredConfig>) -> bool {
         let before = self.desired.take();
         if let Some(before) = before {
             if desired.revision < before.revision {
@@ -183,7 +185,7 @@ pub(crate) fn is_whole(of: TypeUrl) -> bool {
 }
 
 /// Whether two states have the same parts of a type. Cheap when most parts are shared.
-fn same(of: TypeUrl, one: &Parts, other: &Parts) -> bool {
+fn same(of: TypeUrl, one: &XdsSnapshot, other: &XdsSnapshot) -> bool {
     one.of_type(of).len() == other.of_type(of).len()
         && one.of_type(of).zip(other.of_type(of)).all(|(one, other)| {
             Arc::ptr_eq(one, other)

@@ -4,15 +4,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use torii_kds::subscription::WILDCARD;
 use torii_proto::envoy::config::core::v3::{ControlPlane, Node};
 use torii_proto::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResponse};
-use torii_render::{PartVersion, TypeUrl};
-use torii_sync::held::WILDCARD;
+use torii_render::{TypeUrl, XdsResourceVersion};
 
 use crate::delta::answer;
 use crate::frames::Framed;
 use crate::message::{SessionRequest, SessionResponse};
-use crate::session::{Dialect, is_whole};
+use crate::session::{XdsVariant, is_whole};
 use crate::stream::XdsProtocol;
 
 /// Requests and responses of one type, as far as they have to be remembered.
@@ -31,7 +31,7 @@ pub(crate) struct Sotw {
 
 impl XdsProtocol for Sotw {
     type In = DiscoveryRequest;
-    const DIALECT: Dialect = Dialect::Sotw;
+    const DIALECT: XdsVariant = XdsVariant::Sotw;
 
     fn type_url(message: &Self::In) -> &str {
         &message.type_url
@@ -99,7 +99,7 @@ impl Sotw {
             &response.upserts
         };
         DiscoveryResponse {
-            version_info: PartVersion::of(&content).to_string(),
+            version_info: XdsResourceVersion::of(&content).to_string(),
             resources: shown.iter().map(|part| part.to_any(response.of)).collect(),
             type_url: response.of.as_str().to_owned(),
             nonce: response.nonce.to_string(),

@@ -17,22 +17,22 @@ use tonic::{Code, Status, Streaming};
 
 use torii_proto::envoy::config::core::v3::Node;
 use torii_render::TypeUrl;
-use torii_runtime::refusals::{foreign, words};
+use torii_runtime::rejection_log::{foreign, words};
 
 use crate::frames::Framed;
 use crate::message::{
-    Desired, ProxyEvent, SessionAction, SessionEvent, SessionRequest, SessionResponse, Timer,
+    DesiredConfig, ProxyEvent, SessionAction, SessionEvent, SessionRequest, SessionResponse, Timer,
 };
 use crate::metrics::StageTimes;
-use crate::report::{Absence, ProxyReporter};
-use crate::session::{Dialect, Session};
+use crate::session::{Session, XdsVariant};
+use crate::status::{DisconnectReason, ProxyReporter};
 
 /// Wire format of one of the two protocols.
 pub(crate) trait XdsProtocol: Default + Send + 'static {
     /// Message from the client.
     type In: prost::Message + Default + 'static;
     /// The protocol.
-    const DIALECT: Dialect;
+    const DIALECT: XdsVariant;
 
     /// The type URL that a request names.
     fn type_url(message: &Self::In) -> &str;
@@ -51,12 +51,12 @@ const FAREWELL: Duration = Duration::from_secs(1);
 pub(crate) type ResponseSender = mpsc::Sender<Result<Framed, Status>>;
 
 /// A stream of an admitted proxy.
-pub(crate) struct Pump<W: XdsProtocol> {
+pub(crate) struct StreamDriver<W: XdsProtocol> {
     pub(crate) inbound: Streaming<W::In>,
     /// Cancelled when the client ends its side in good order.
     pub(crate) left: CancellationToken,
     pub(crate) outbound: ResponseSender,
-    pub(crate) desired: watch::Receiver<Option<Arc<Desired>>>,
+    pub(crate) desired: watch::Receiver<Option<Arc<DesiredConfig>>>,
     pub(crate) reporter: ProxyReporter,
     pub(crate) identifier: Arc<str>,
     pub(crate) node_id: String,
@@ -84,24 +84,24 @@ enum End {
 
 impl End {
     /// Why the proxy is not there afterwards.
-    fn absence(&self) -> Absence {
+    fn absence(&self) -> DisconnectReason {
         match self {
-            Self::Left => Absence::Stopped,
+            Self::Left => DisconnectReason::Stopped,
             Self::Broken(status) if reset(status) == Some(Reason::INTERNAL_ERROR) => {
-                Absence::Lost("its Envoy has ended, or does not answer".to_owned())
+                DisconnectReason::Lost("its Envoy has ended, or does not answer".to_owned())
             }
-            Self::Broken(status) => Absence::Lost(status.message().to_owned()),
+            Self::Broken(status) => DisconnectReason::Lost(status.message().to_owned()),
             Self::Told(status) => match status.code() {
                 Code::Unauthenticated | Code::PermissionDenied => {
-                    Absence::Refused(status.message().to_owned())
+                    DisconnectReason::Refused(status.message().to_owned())
                 }
-                _ => Absence::Lost(format!("the zone ended it: {}", status.message())),
+                _ => DisconnectReason::Lost(format!("the zone ended it: {}", status.message())),
             },
         }
     }
 }
 
-impl<W: XdsProtocol> Pump<W> {
+impl<W: XdsProtocol> StreamDriver<W> {
     /// Runs until either side ends it, or it has `ended` because the proxy may not go on; an error is what the client is
     /// told.
     pub(crate) async fn run(

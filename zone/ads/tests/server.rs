@@ -19,19 +19,19 @@ use tonic::codegen::http::request::Parts as Head;
 use tonic::transport::{Channel, Server};
 use tonic::{Code, Request, Status, Streaming};
 
-use torii_ads::{Admission, AdsServer, Desired, FirstRequest, ProxyStream, Reports};
+use torii_ads::{Admission, AdsServer, DesiredConfig, FirstRequest, ProxyStatusTable, ProxyStream};
 use torii_mesh::ProxyId;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
-use torii_render::{Part, Parts, TypeUrl};
+use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 use torii_resource::Revision;
 
 const DEADLINE: Duration = Duration::from_secs(30);
 
 struct Door {
-    desired: watch::Sender<Option<Arc<Desired>>>,
+    desired: watch::Sender<Option<Arc<DesiredConfig>>>,
     ended: mpsc::Sender<()>,
 }
 
@@ -76,7 +76,7 @@ fn key() -> ProxyId {
 /// A server, and what it needs.
 struct World {
     server: AdsServer<Arc<Door>>,
-    reports: Reports,
+    reports: ProxyStatusTable,
     ended: mpsc::Receiver<()>,
     shutdown: CancellationToken,
     at: SocketAddr,
@@ -95,16 +95,16 @@ impl World {
             .expect("the address is local");
         let at = listener.local_addr().expect("it is bound");
         let (ended_sender, ended) = mpsc::channel(8);
-        let part = Part::new(
+        let part = XdsResource::new(
             "blue",
             &Cluster {
                 name: "blue".to_owned(),
                 ..Cluster::default()
             },
         );
-        let mut parts = Parts::new();
+        let mut parts = XdsSnapshot::new();
         parts.insert(TypeUrl::Cluster, part);
-        let desired = Some(Arc::new(Desired {
+        let desired = Some(Arc::new(DesiredConfig {
             revision: Revision(5),
             parts: Arc::new(parts),
         }));
@@ -112,7 +112,7 @@ impl World {
             desired: watch::Sender::new(desired),
             ended: ended_sender,
         });
-        let (reports, shutdown) = (Reports::new(), CancellationToken::new());
+        let (reports, shutdown) = (ProxyStatusTable::new(), CancellationToken::new());
         let server = AdsServer::new(door, reports.clone(), "zone-east", shutdown.clone());
         let router = Server::builder().add_service(server.clone().into_service());
         tokio::spawn(router.serve_with_incoming(TcpListenerStream::new(listener)));

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
-use torii_dns::{DnsServer, DnsSources, Names, Suffix};
+use torii_dns::{DnsServer, DnsSources, DnsTable, Suffix};
 
 const NAMES: u32 = 10_000;
 /// Questions one after the other, for how long an answer takes.
@@ -104,7 +104,7 @@ fn serve() -> Result<(), Box<dyn Error>> {
         )
     });
     let records: Vec<String> = records.collect();
-    let names = Names::parse(format!("{{\"records\":[{}]}}", records.join(",")).as_bytes())?;
+    let names = DnsTable::parse(format!("{{\"records\":[{}]}}", records.join(",")).as_bytes())?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;

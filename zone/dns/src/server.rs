@@ -11,12 +11,12 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
-use crate::decide::{AskedOver, Decision, decide, led_into_mesh};
-use crate::upstream::{AskingPlace, OwnServers, read_message, write_message};
+use crate::handler::{DnsTransport, QueryAction, decide, led_into_mesh};
+use crate::upstream::{QueryPermit, UpstreamResolvers, read_message, write_message};
 use crate::wire::failure;
-use crate::{Names, Suffix};
+use crate::{DnsTable, Suffix};
 
-use batch::AnswerBatch;
+use batch::ResponseBatch;
 
 /// Longer questions there are none: the longest name has 255 bytes.
 const QUESTION: usize = 4096;
@@ -29,7 +29,7 @@ const IDLE: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct DnsSources {
     /// The names of the mesh; `None`: the zone has not sent any yet.
-    pub names: watch::Receiver<Option<Arc<Names>>>,
+    pub names: watch::Receiver<Option<Arc<DnsTable>>>,
     /// The machine's own servers.
     pub servers: watch::Receiver<Vec<SocketAddr>>,
     /// The end of the mesh's names.
@@ -46,10 +46,10 @@ pub struct DnsServer {
 }
 
 struct Answering {
-    names: watch::Receiver<Option<Arc<Names>>>,
+    names: watch::Receiver<Option<Arc<DnsTable>>>,
     suffix: Suffix,
     leads: fn(Ipv6Addr) -> bool,
-    upstream: OwnServers,
+    upstream: UpstreamResolvers,
 }
 
 impl DnsServer {
@@ -97,7 +97,7 @@ impl DnsServer {
             names: sources.names,
             suffix: sources.suffix,
             leads: sources.leads,
-            upstream: OwnServers::new(sources.servers, ours),
+            upstream: UpstreamResolvers::new(sources.servers, ours),
         });
         let mut tasks = JoinSet::new();
         for socket in self.udp {
@@ -111,13 +111,13 @@ impl DnsServer {
 }
 
 impl Answering {
-    fn decide(&self, packet: &[u8], over: AskedOver) -> Decision {
+    fn decide(&self, packet: &[u8], over: DnsTransport) -> QueryAction {
         let names = self.names.borrow();
         decide(packet, names.as_deref(), &self.suffix, self.leads, over)
     }
 
     /// Passes a question on to the machine's own servers, and returns their answer, or that it did not work.
-    async fn pass_on(&self, packet: &[u8], over: AskedOver, place: &AskingPlace) -> Vec<u8> {
+    async fn pass_on(&self, packet: &[u8], over: DnsTransport, place: &QueryPermit) -> Vec<u8> {
         let Some(answer) = self.upstream.ask(packet, over, place).await else {
             return failure(packet);
         };
@@ -131,7 +131,7 @@ impl Answering {
 async fn datagrams(socket: Arc<UdpSocket>, answering: Arc<Answering>) {
     let mut buffer = vec![0; QUESTION];
     let mut asking = JoinSet::new();
-    let mut answers = AnswerBatch::default();
+    let mut answers = ResponseBatch::default();
     loop {
         let mut next = socket.recv_from(&mut buffer).await;
         while asking.try_join_next().is_some() {}
@@ -149,7 +149,7 @@ async fn datagrams(socket: Arc<UdpSocket>, answering: Arc<Answering>) {
             if let Some(answer) = take(&buffer[..length], from, &socket, &answering, &mut asking) {
                 answers.push(from, answer);
             }
-            if read == AnswerBatch::MOST {
+            if read == ResponseBatch::MOST {
                 break;
             }
             next = socket.try_recv_from(&mut buffer);
@@ -166,17 +166,17 @@ fn take(
     answering: &Arc<Answering>,
     asking: &mut JoinSet<()>,
 ) -> Option<Vec<u8>> {
-    match answering.decide(packet, AskedOver::Udp) {
-        Decision::Answer(answer) => return Some(answer),
-        Decision::Ignore => return None,
-        Decision::Forward => {}
+    match answering.decide(packet, DnsTransport::Udp) {
+        QueryAction::Answer(answer) => return Some(answer),
+        QueryAction::Ignore => return None,
+        QueryAction::Forward => {}
     }
     let Some(place) = answering.upstream.place() else {
         return Some(failure(packet));
     };
     let (packet, socket, answering) = (packet.to_vec(), socket.clone(), answering.clone());
     asking.spawn(async move {
-        let answer = answering.pass_on(&packet, AskedOver::Udp, &place).await;
+        let answer = answering.pass_on(&packet, DnsTransport::Udp, &place).await;
         // Who does not wait for it any more misses nothing.
         let _ = socket.send_to(&answer, from).await;
     });
@@ -210,11 +210,11 @@ async fn connections(listener: TcpListener, answering: Arc<Answering>) {
 async fn connection(mut stream: TcpStream, answering: &Answering) -> io::Result<()> {
     loop {
         let packet = tokio::time::timeout(IDLE, read_message(&mut stream)).await??;
-        let answer = match answering.decide(&packet, AskedOver::Tcp) {
-            Decision::Answer(answer) => answer,
-            Decision::Ignore => return Ok(()),
-            Decision::Forward => match answering.upstream.place() {
-                Some(place) => answering.pass_on(&packet, AskedOver::Tcp, &place).await,
+        let answer = match answering.decide(&packet, DnsTransport::Tcp) {
+            QueryAction::Answer(answer) => answer,
+            QueryAction::Ignore => return Ok(()),
+            QueryAction::Forward => match answering.upstream.place() {
+                Some(place) => answering.pass_on(&packet, DnsTransport::Tcp, &place).await,
                 None => failure(&packet),
             },
         };

@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
-use crate::decide::AskedOver;
+use crate::handler::DnsTransport;
 
 use crate::wire::{is_answer, is_refusal};
 
@@ -29,7 +29,7 @@ const MOST: usize = 512;
 
 /// The machine's own servers.
 #[derive(Debug)]
-pub(crate) struct OwnServers {
+pub(crate) struct UpstreamResolvers {
     servers: watch::Receiver<Vec<SocketAddr>>,
     /// Addresses of the server that asks: it is one of the machine's own where it has their port, and would ask itself for ever.
     ours: Vec<SocketAddr>,
@@ -38,9 +38,9 @@ pub(crate) struct OwnServers {
 }
 
 /// Leave to have a question on its way.
-pub(crate) type AskingPlace = OwnedSemaphorePermit;
+pub(crate) type QueryPermit = OwnedSemaphorePermit;
 
-impl OwnServers {
+impl UpstreamResolvers {
     pub(crate) fn new(servers: watch::Receiver<Vec<SocketAddr>>, ours: Vec<SocketAddr>) -> Self {
         Self {
             servers,
@@ -51,7 +51,7 @@ impl OwnServers {
     }
 
     /// `None`: too many questions are on their way.
-    pub(crate) fn place(&self) -> Option<AskingPlace> {
+    pub(crate) fn place(&self) -> Option<QueryPermit> {
         self.places.clone().try_acquire_owned().ok()
     }
 
@@ -59,8 +59,8 @@ impl OwnServers {
     pub(crate) async fn ask(
         &self,
         question: &[u8],
-        over: AskedOver,
-        _place: &AskingPlace,
+        over: DnsTransport,
+        _place: &QueryPermit,
     ) -> Option<Vec<u8>> {
         let mut servers = self.servers.borrow().clone();
         servers.retain(|server| !self.ours.contains(server));
@@ -76,8 +76,8 @@ impl OwnServers {
             };
             let asked = async {
                 match over {
-                    AskedOver::Udp => ask_udp(server, question).await,
-                    AskedOver::Tcp => ask_tcp(server, question).await,
+                    DnsTransport::Udp => ask_udp(server, question).await,
+                    DnsTransport::Tcp => ask_tcp(server, question).await,
                 }
             };
             match tokio::time::timeout(patience, asked).await {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 /// Whether something is so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Truth {
+pub(crate) enum ConditionStatus {
     /// Condition that is met.
     True,
     /// Condition that is not met.
@@ -14,7 +14,7 @@ pub(crate) enum Truth {
     Unknown,
 }
 
-impl Truth {
+impl ConditionStatus {
     fn as_str(self) -> &'static str {
         match self {
             Self::True => "True",
@@ -26,21 +26,21 @@ impl Truth {
 
 /// Condition of an object, without its time and generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Finding {
+pub(crate) struct StatusCondition {
     /// Type of the condition, e.g. `Ready`.
     pub(crate) about: &'static str,
     /// Whether it is so.
-    pub(crate) truth: Truth,
+    pub(crate) truth: ConditionStatus,
     /// Why, in one word.
     pub(crate) reason: &'static str,
     /// Why, and what to do.
     pub(crate) message: String,
 }
 
-impl Finding {
+impl StatusCondition {
     pub(crate) fn new(
         about: &'static str,
-        truth: Truth,
+        truth: ConditionStatus,
         reason: &'static str,
         message: impl Into<String>,
     ) -> Self {
@@ -63,7 +63,7 @@ impl Finding {
 /// The conditions of a status with these findings in it: those of others stay, and the time is that of the last turn.
 pub(crate) fn settled(
     status: &Value,
-    findings: &[Finding],
+    findings: &[StatusCondition],
     generation: i64,
     now: Timestamp,
 ) -> Value {
@@ -109,11 +109,12 @@ mod tests {
         let at = |second| Timestamp::from_second(second).unwrap();
         let foreign = json!({ "type": "Programmed", "status": "True" });
         let status = json!({ "conditions": [foreign] });
-        let waits = Finding::new("Ready", Truth::False, "Waiting", "for an address");
+        let waits =
+            StatusCondition::new("Ready", ConditionStatus::False, "Waiting", "for an address");
         let first = settled(&status, std::slice::from_ref(&waits), 1, at(0));
         assert_eq!(first[0], foreign);
         assert_eq!(first[1]["lastTransitionTime"], "1970-01-01T00:00:00Z");
-        let later = Finding {
+        let later = StatusCondition {
             reason: "Refused",
             ..waits
         };
@@ -123,7 +124,7 @@ mod tests {
             (&second[1]["reason"], &second[1]["observedGeneration"]),
             (&"Refused".into(), &2.into())
         );
-        let ready = Finding::new("Ready", Truth::True, "Ready", "");
+        let ready = StatusCondition::new("Ready", ConditionStatus::True, "Ready", "");
         let third = settled(&json!({ "conditions": second }), &[ready], 2, at(90));
         assert_eq!(third[1]["lastTransitionTime"], "1970-01-01T00:01:30Z");
     }

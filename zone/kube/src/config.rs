@@ -11,7 +11,12 @@ use http::Uri;
 pub(crate) struct KubeFlags {
     /// Context file of the control plane that takes what kubectl writes, as it is in its data folder: of the zone, or of the
     /// global; waited for until it exists
-    #[arg(long, env = "TORII_KUBE_PLANE_CONTEXT", value_name = "FILE")]
+    #[arg(
+        long,
+        alias = "plane-context",
+        env = "TORII_KUBE_PLANE_CONTEXT",
+        value_name = "FILE"
+    )]
     pub(crate) plane_context: PathBuf,
     /// The same of the zone whose gateways run in this cluster [default: the plane, if it is a zone]
     #[arg(long, env = "TORII_KUBE_ZONE_CONTEXT", value_name = "FILE")]
@@ -20,6 +25,7 @@ pub(crate) struct KubeFlags {
     /// Where gateways reach the zone's port for proxies, e.g. `https://torii-zone.torii-system:5678`
     #[arg(
         long,
+        alias = "proxy-address",
         env = "TORII_KUBE_PROXY_ADDRESS",
         value_name = "URL",
         default_value = "https://torii-zone.torii-system:5678"
@@ -29,7 +35,12 @@ pub(crate) struct KubeFlags {
     #[arg(long, env = "TORII_KUBE_PROXY_IMAGE", value_name = "IMAGE", default_value = concat!("torii-dp:", env!("CARGO_PKG_VERSION")))]
     pub(crate) proxy_image: String,
     /// Where the zone has the addresses of names, if it has a network of its own for them: what `torii zone run` is told
-    #[arg(long, env = "TORII_ZONE_VIP_RANGE", value_name = "NETWORK")]
+    #[arg(
+        long,
+        alias = "vip-range",
+        env = "TORII_ZONE_VIP_RANGE",
+        value_name = "NETWORK"
+    )]
     pub(crate) vip_range: Option<String>,
 
     /// Namespace of the control plane
@@ -53,7 +64,7 @@ pub(crate) struct KubeFlags {
     #[arg(long, env = "POD_NAME", value_name = "NAME")]
     pub(crate) identity: Option<String>,
     /// The control plane may run in another pod (`torii-kube lead`): this one is ready while it waits for its turn
-    #[arg(long, env = "TORII_KUBE_STANDS_BY")]
+    #[arg(long, alias = "stands-by", env = "TORII_KUBE_STANDS_BY")]
     pub(crate) stands_by: bool,
 
     /// Address of /healthy, /ready and /metrics (plain HTTP, read-only)
@@ -88,12 +99,12 @@ pub(crate) struct KubeFlags {
 
 /// What `torii-kube lead` is told.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct LeadFlags {
+pub(crate) struct FailoverFlags {
     /// Name of this pod
     #[arg(long, env = "POD_NAME", value_name = "NAME")]
     pub(crate) identity: String,
     /// The pod that begins when no pod has led yet
-    #[arg(long, env = "TORII_KUBE_FIRST", value_name = "NAME")]
+    #[arg(long, alias = "first", env = "TORII_KUBE_FIRST", value_name = "NAME")]
     pub(crate) first: String,
     /// The label `app` of these pods
     #[arg(long, env = "TORII_KUBE_APP", value_name = "NAME")]

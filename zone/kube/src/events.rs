@@ -24,7 +24,7 @@ const UNDERWAY: [&str; 5] = [
 
 /// An object that something happens to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct EventSubject {
+pub(crate) struct InvolvedObject {
     pub(crate) api_version: String,
     pub(crate) kind: String,
     /// Empty for one of the whole cluster.
@@ -33,7 +33,7 @@ pub(crate) struct EventSubject {
     pub(crate) uid: String,
 }
 
-impl EventSubject {
+impl InvolvedObject {
     /// An object of one of our kinds.
     pub(crate) fn ours(kind: &str, (namespace, name, uid): (&str, &str, &str)) -> Self {
         Self {
@@ -48,9 +48,9 @@ impl EventSubject {
 
 /// Recorder of events: a bounded queue before the API server. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct EventBook(mpsc::Sender<Value>);
+pub(crate) struct EventRecorder(mpsc::Sender<Value>);
 
-impl EventBook {
+impl EventRecorder {
     /// The second part writes them, for as long as it is polled.
     pub(crate) fn open(api: ClusterApi) -> (Self, impl Future<Output = ()> + Send) {
         let (send, mut waiting) = mpsc::channel::<Value>(WAITING);
@@ -68,7 +68,13 @@ impl EventBook {
     }
 
     /// Something has happened to an object.
-    pub(crate) fn tell(&self, about: &EventSubject, is_warning: bool, reason: &str, message: &str) {
+    pub(crate) fn tell(
+        &self,
+        about: &InvolvedObject,
+        is_warning: bool,
+        reason: &str,
+        message: &str,
+    ) {
         let now = clock::now();
         let _ = self
             .0
@@ -76,7 +82,7 @@ impl EventBook {
     }
 
     /// Tells which conditions of an object have turned.
-    pub(crate) fn tell_turns(&self, about: &EventSubject, before: &Value, after: &Value) {
+    pub(crate) fn tell_turns(&self, about: &InvolvedObject, before: &Value, after: &Value) {
         for (is_warning, reason, message) in turns(before, after) {
             self.tell(about, is_warning, reason, message);
         }
@@ -84,7 +90,7 @@ impl EventBook {
 }
 
 fn event(
-    about: &EventSubject,
+    about: &InvolvedObject,
     is_warning: bool,
     reason: &str,
     message: &str,
@@ -165,7 +171,7 @@ mod tests {
 
     #[test]
     fn an_event_of_a_cluster_wide_object_is_in_the_default_namespace() {
-        let subject = EventSubject::ours("MeshGateway", ("", "edge", "u-1"));
+        let subject = InvolvedObject::ours("MeshGateway", ("", "edge", "u-1"));
         let told = event(
             &subject,
             true,

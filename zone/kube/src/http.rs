@@ -38,7 +38,7 @@ pub(crate) enum Bearer {
 
 /// Why there is no answer.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum PeerError {
+pub(crate) enum HttpClientError {
     /// Nothing came back, or not all of it.
     #[error("{server} cannot be asked: {reason}")]
     Unreachable {
@@ -54,13 +54,13 @@ pub(crate) enum PeerError {
 
 /// Client of one server. Cheap to clone: all clones share its connections.
 #[derive(Clone)]
-pub(crate) struct HttpsPeer {
+pub(crate) struct HttpsClient {
     client: legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
     base: Uri,
     bearer: Bearer,
 }
 
-impl HttpsPeer {
+impl HttpsClient {
     pub(crate) fn new(base: Uri, tls: ClientConfig, bearer: Bearer) -> Self {
         Self::with(base, None, tls, bearer)
     }
@@ -111,7 +111,7 @@ impl HttpsPeer {
     pub(crate) async fn open(
         &self,
         request: Request<Vec<u8>>,
-    ) -> Result<Response<Incoming>, PeerError> {
+    ) -> Result<Response<Incoming>, HttpClientError> {
         let (mut head, body) = request.into_parts();
         head.uri = self.at(&head.uri)?;
         let agent = HeaderValue::from_static(concat!("torii-kube/", env!("CARGO_PKG_VERSION")));
@@ -119,7 +119,9 @@ impl HttpsPeer {
         if let Some(token) = self.token()? {
             let mut value =
                 HeaderValue::try_from(format!("Bearer {}", token.trim())).map_err(|_| {
-                    PeerError::Credential("the token has characters that no token has".to_owned())
+                    HttpClientError::Credential(
+                        "the token has characters that no token has".to_owned(),
+                    )
                 })?;
             value.set_sensitive(true);
             head.headers.insert(AUTHORIZATION, value);
@@ -135,7 +137,7 @@ impl HttpsPeer {
     pub(crate) async fn ask(
         &self,
         request: Request<Vec<u8>>,
-    ) -> Result<Response<Bytes>, PeerError> {
+    ) -> Result<Response<Bytes>, HttpClientError> {
         let (head, body) = self.open(request).await?.into_parts();
         match tokio::time::timeout(PATIENCE, body.collect()).await {
             Ok(Ok(body)) => Ok(Response::from_parts(head, body.to_bytes())),
@@ -145,19 +147,19 @@ impl HttpsPeer {
     }
 
     /// An error of this server's.
-    pub(crate) fn unreachable(&self, reason: String) -> PeerError {
-        PeerError::Unreachable {
+    pub(crate) fn unreachable(&self, reason: String) -> HttpClientError {
+        HttpClientError::Unreachable {
             server: self.base.to_string(),
             reason,
         }
     }
 
-    fn late(&self) -> PeerError {
+    fn late(&self) -> HttpClientError {
         self.unreachable(format!("no answer within {} s", PATIENCE.as_secs()))
     }
 
     /// The base may have a path of its own: several clusters behind one address.
-    fn at(&self, asked: &Uri) -> Result<Uri, PeerError> {
+    fn at(&self, asked: &Uri) -> Result<Uri, HttpClientError> {
         let path = asked.path_and_query().map_or("/", |path| path.as_str());
         let base = self.base.path().trim_end_matches('/');
         let mut parts = self.base.clone().into_parts();
@@ -168,12 +170,12 @@ impl HttpsPeer {
         Uri::from_parts(parts).map_err(|error| self.unreachable(error.to_string()))
     }
 
-    fn token(&self) -> Result<Option<String>, PeerError> {
+    fn token(&self) -> Result<Option<String>, HttpClientError> {
         match &self.bearer {
             Bearer::None => Ok(None),
             Bearer::Fixed(token) => Ok(Some(token.clone())),
             Bearer::File(path) => std::fs::read_to_string(path).map(Some).map_err(|error| {
-                PeerError::Credential(format!(
+                HttpClientError::Credential(format!(
                     "cannot read the token file {}: {error}",
                     path.display()
                 ))
@@ -182,7 +184,7 @@ impl HttpsPeer {
     }
 }
 
-impl fmt::Debug for HttpsPeer {
+impl fmt::Debug for HttpsClient {
     /// Without the token.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("HttpsPeer").field(&self.base).finish()
@@ -248,7 +250,7 @@ mod tests {
     fn the_path_of_a_base_stays() {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let at = |base: &str| {
-            let peer = HttpsPeer::new(
+            let peer = HttpsClient::new(
                 base.parse().unwrap(),
                 tls(Vec::new(), None).unwrap(),
                 Bearer::None,

@@ -4,27 +4,27 @@
 //! of `kube`. What it decides is pure; how things are sent is in one place.
 
 mod api;
-mod authority;
+mod ca_publisher;
 mod conditions;
 mod config;
+mod connections;
+mod control_plane;
 pub mod crds;
-mod documents;
 mod events;
+mod failover;
+#[cfg(test)]
+mod fakes;
+mod gateway_instance;
 mod http;
 mod injection;
-mod instance;
-mod lead;
-mod lease;
-mod nodes;
-mod plane;
-mod planes;
+mod join_tokens;
+mod leader_election;
 mod pods;
 mod proxy;
+mod resource_sync;
 mod run;
-#[cfg(test)]
-mod stage;
 mod start;
-mod turns;
 mod webhook;
+mod work_queue;
 
 pub use start::main;

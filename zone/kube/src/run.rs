@@ -13,18 +13,18 @@ use torii_runtime::{Backoff, Blocker, Readiness, ServeOptions, Shutdown, TaskRul
 use torii_telemetry::{LogError, Metrics, MetricsError, diagnostics};
 
 use crate::api::{self, ClusterApi, Collection, ConnectError};
-use crate::authority;
+use crate::ca_publisher;
 use crate::config::KubeFlags;
-use crate::documents::{self, ClusterHome, Documents};
-use crate::events::EventBook;
+use crate::connections::ControlPlaneClients;
+use crate::control_plane::ConnectedControlPlane;
+use crate::events::EventRecorder;
+use crate::gateway_instance::{self, GatewaySettings, InstanceContext};
 use crate::injection::InjectionSettings;
-use crate::instance::{self, GatewaySettings, Keeping};
-use crate::lease::Leadership;
-use crate::nodes;
-use crate::plane::ReachedPlane;
-use crate::planes::Planes;
-use crate::pods::{self, PodKeeping, PodOrigin};
-use crate::webhook::{self, Injector, Judge, Trust};
+use crate::join_tokens;
+use crate::leader_election::LeaderElector;
+use crate::pods::{self, PodContext, PodOrigin};
+use crate::resource_sync::{self, ClusterOrigin, ResourceSyncContext};
+use crate::webhook::{self, AdmissionValidator, Injector, WebhookCerts};
 
 /// Name of the Lease of whoever works.
 const LEASE: &str = "torii-kube";
@@ -76,7 +76,7 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         format!("{}-{}", host.trim(), std::process::id())
     });
-    let leadership = Leadership::new(api.clone(), LEASE, &flags.namespace, &identity);
+    let leadership = LeaderElector::new(api.clone(), LEASE, &flags.namespace, &identity);
     let released = leadership.clone();
     let worked = Box::pin(work(flags, api, tasks.clone(), leadership, blocker));
     let reason = tokio::select! {
@@ -97,13 +97,13 @@ async fn work(
     flags: KubeFlags,
     api: ClusterApi,
     tasks: Tasks,
-    mut leadership: Leadership,
+    mut leadership: LeaderElector,
     blocker: Blocker,
 ) -> Infallible {
     if flags.stands_by {
         blocker.clear();
     }
-    let home = ClusterHome {
+    let home = ClusterOrigin {
         namespace: flags.namespace.clone(),
         cluster: cluster(&api, &flags.namespace).await,
     };
@@ -111,13 +111,13 @@ async fn work(
     let mut listens = None;
     loop {
         let planes = tokio::select! {
-            planes = Planes::reach(&flags) => planes,
+            planes = ControlPlaneClients::reach(&flags) => planes,
             never = leadership.watch() => match never {},
         };
         let authority = match listens {
             Some(authority) => authority,
             None => {
-                let judge = Judge {
+                let judge = AdmissionValidator {
                     mode: planes.plane.status.mode(),
                     beside: planes.zone.as_ref().map(|zone| zone.status.mode()),
                     gateways: planes.zone().is_some(),
@@ -149,19 +149,19 @@ async fn work(
 async fn lead(
     flags: &KubeFlags,
     api: &ClusterApi,
-    (planes, home): (&Planes, &ClusterHome),
+    (planes, home): (&ControlPlaneClients, &ClusterOrigin),
     authority: Option<&str>,
-    leadership: &mut Leadership,
+    leadership: &mut LeaderElector,
 ) -> Infallible {
     let plane = &planes.plane.plane;
     loop {
         leadership.gain().await;
         tracing::info!("this replica works");
         let work = Box::pin(async {
-            let (events, told) = EventBook::open(api.clone());
+            let (events, told) = EventRecorder::open(api.clone());
             let mut objects = JoinSet::new();
             for (taker, kinds) in planes.takers() {
-                let documents = Documents {
+                let documents = ResourceSyncContext {
                     api: api.clone(),
                     plane: taker.plane.clone(),
                     kinds,
@@ -170,7 +170,7 @@ async fn lead(
                 };
                 // A task of its own: news wake it where they were read, and a change that somebody waits for waits for no other thread.
                 objects.spawn(async move {
-                    lasting("objects", || documents::keep(documents.clone())).await;
+                    lasting("objects", || resource_sync::keep(documents.clone())).await;
                 });
             }
             match planes.zone() {
@@ -179,8 +179,8 @@ async fn lead(
                     tokio::join!(objects.join_next(), told);
                 }
                 Some(zone) => {
-                    let shown = authority::show(api, &flags.namespace, &zone.ca);
-                    let pods = PodKeeping {
+                    let shown = ca_publisher::show(api, &flags.namespace, &zone.ca);
+                    let pods = PodContext {
                         api: api.clone(),
                         zone: zone.plane.clone(),
                         ca: zone.ca.clone(),
@@ -193,14 +193,15 @@ async fn lead(
                     };
                     let pods = lasting("pods", || pods::keep(pods.clone()));
                     let keeping = keeping(flags, api, (zone, home.cluster.clone()), events);
-                    let instances = lasting("instances", || instance::keep(keeping.clone()));
+                    let instances =
+                        lasting("instances", || gateway_instance::keep(keeping.clone()));
                     tokio::join!(objects.join_next(), instances, pods, told, shown);
                 }
             }
         });
         tokio::select! {
             () = leadership.hold() => tracing::warn!("the Lease is lost: this replica stops working"),
-            () = nodes::invite(api.clone(), plane.clone(), flags.namespace.clone(), flags.global_nodes.clone()) => {}
+            () = join_tokens::invite(api.clone(), plane.clone(), flags.namespace.clone(), flags.global_nodes.clone()) => {}
             () = announcing(flags, api, authority) => {}
             () = work => {}
         }
@@ -235,11 +236,11 @@ async fn listen(
     flags: &KubeFlags,
     api: &ClusterApi,
     tasks: Tasks,
-    (judge, injector): (Judge, Option<Injector>),
+    (judge, injector): (AdmissionValidator, Option<Injector>),
 ) -> Option<String> {
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
     let trust = loop {
-        match Trust::establish(api, &flags.namespace, &flags.webhook_service).await {
+        match WebhookCerts::establish(api, &flags.namespace, &flags.webhook_service).await {
             Ok(trust) => break trust,
             // Without it no pod is created that is to have a proxy.
             Err(error) if error.may_pass() => {
@@ -327,10 +328,10 @@ fn proxy_address(flags: &KubeFlags) -> String {
 fn keeping(
     flags: &KubeFlags,
     api: &ClusterApi,
-    (zone, cluster): (&ReachedPlane, String),
-    events: EventBook,
-) -> Keeping {
-    Keeping {
+    (zone, cluster): (&ConnectedControlPlane, String),
+    events: EventRecorder,
+) -> InstanceContext {
+    InstanceContext {
         api: api.clone(),
         zone: zone.plane.clone(),
         ca: zone.ca.clone(),

@@ -5,9 +5,9 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use crate::config::{KubeFlags, LeadFlags};
+use crate::config::{FailoverFlags, KubeFlags};
 use crate::run::RunError;
-use crate::{crds, lead, run};
+use crate::{crds, failover, run};
 
 /// What a Kubernetes cluster needs beside Torii's control plane.
 #[derive(Debug, Parser)]
@@ -24,7 +24,8 @@ enum Command {
     /// Connect the cluster with its control plane: what kubectl writes, gateways as pods, and what becomes of both
     Run(Box<KubeFlags>),
     /// Run a zone's control plane in one of several pods: torii-kube lead … -- torii zone run …
-    Lead(Box<LeadFlags>),
+    #[command(alias = "lead")]
+    Lead(Box<FailoverFlags>),
 }
 
 /// Runs the program: parses the arguments of the process, does what they say, prints errors.
@@ -32,7 +33,7 @@ pub fn main() -> ExitCode {
     match ToriiKube::parse().command {
         Command::Crds => print(&crds::documents()),
         Command::Run(flags) => work(run::run(*flags)),
-        Command::Lead(flags) => work(lead::lead(*flags)),
+        Command::Lead(flags) => work(failover::lead(*flags)),
     }
 }
 

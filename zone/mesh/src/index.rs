@@ -4,23 +4,23 @@
 //! It finds who may need new configuration; what that configuration is, it does not know.
 
 mod apply;
-mod carried;
-mod class;
+mod available_services;
 mod contents;
-mod contested;
 mod dataplane;
-mod declared;
-mod departed;
+mod disconnected;
 mod egress;
 mod external;
 mod gateway;
+mod group;
+mod hostnames;
 mod ingress;
 mod instance;
 mod lookup;
-mod lost;
 mod mesh;
-mod names;
-mod offer;
+mod mesh_service;
+mod opaque;
+mod port_conflicts;
+mod protocol_cache;
 mod route;
 mod service;
 mod tables;
@@ -37,25 +37,25 @@ use torii_resource::{Kind, Resource, ResourceKey, kinds};
 
 use crate::model::{IndexedEgress, ProxyId, ZoneProxy};
 use crate::view::{
-    AbsentSecrets, EgressView, GatewayView, HostAddresses, IngressView, SidecarView,
+    EgressView, GatewayView, HostAddresses, IngressView, MissingSecretPolicy, SidecarView,
 };
 
 use apply::split;
-use carried::Carried;
+use available_services::AvailableServices;
 use contents::Contents;
-pub use contested::ContestedPort;
-use contested::GatewayPlaces;
-use ingress::{Ingresses, Ways};
+use hostnames::MeshHostnames;
+pub use hostnames::UnresolvedReason;
+use ingress::{IngressRoutes, Ingresses};
 pub use instance::Instance;
 use mesh::MeshIndex;
-use names::MeshNames;
-pub use names::NameAbsence;
-use offer::Offers;
-use tables::Surroundings;
+use opaque::OpaquePolicies;
+use port_conflicts::GatewaysByAddress;
+pub use port_conflicts::PortConflict;
+use tables::CrossMeshContext;
 
 /// Proxies that a batch of changes concerns. No builtin gateway is in both `proxies` and `gone`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Touched {
+pub struct AffectedProxies {
     /// Builtin gateways whose view may have changed; new ones included.
     pub proxies: BTreeSet<ProxyId>,
     /// Proxies that are no builtin gateways any more, and other proxies that are not there any more.
@@ -66,7 +66,7 @@ pub struct Touched {
     pub problems: bool,
 }
 
-impl Touched {
+impl AffectedProxies {
     /// True when nobody is concerned.
     pub fn is_empty(&self) -> bool {
         self.proxies.is_empty() && self.gone.is_empty() && self.sidecars.is_empty()
@@ -96,7 +96,7 @@ pub struct UnusedResource {
 
 /// A MeshGateway that selects a proxy which uses another one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Overshadowed {
+pub struct ShadowedGateway {
     /// The one that is not served.
     pub gateway: ResourceKey,
     /// The one that is served in its place.
@@ -112,12 +112,12 @@ pub struct Index {
     meshes: BTreeMap<String, MeshIndex>,
     egresses: BTreeMap<String, IndexedEgress>,
     ingresses: Ingresses,
-    offers: Offers,
-    around: Surroundings,
-    names: MeshNames,
+    offers: AvailableServices,
+    around: CrossMeshContext,
+    names: MeshHostnames,
     problems: BTreeMap<ResourceKey, String>,
-    carried: Carried,
-    places: GatewayPlaces,
+    carried: OpaquePolicies,
+    places: GatewaysByAddress,
     /// Resources that egresses may depend on: nearly all.
     beyond: Contents,
     /// Specs of last good versions.
@@ -141,20 +141,20 @@ impl Index {
             meshes: BTreeMap::new(),
             egresses: BTreeMap::new(),
             ingresses: Ingresses::default(),
-            offers: Offers::default(),
-            around: Surroundings {
+            offers: AvailableServices::default(),
+            around: CrossMeshContext {
                 zone: Arc::from(zone),
                 egresses: Arc::default(),
                 hosts: Arc::default(),
-                ways: Ways::default(),
+                ways: IngressRoutes::default(),
                 cas: BTreeMap::new(),
-                absent: AbsentSecrets::Missing,
+                absent: MissingSecretPolicy::Missing,
                 ranges: Arc::default(),
             },
-            names: MeshNames::default(),
+            names: MeshHostnames::default(),
             problems: BTreeMap::new(),
-            carried: Carried::default(),
-            places: GatewayPlaces::default(),
+            carried: OpaquePolicies::default(),
+            places: GatewaysByAddress::default(),
             beyond: Contents::default(),
             stand_ins: BTreeMap::new(),
         }
@@ -163,7 +163,7 @@ impl Index {
     /// The same, with placeholders for secrets that are not there: for offline use.
     #[must_use]
     pub fn with_placeholders(mut self) -> Self {
-        self.around.absent = AbsentSecrets::Placeholder;
+        self.around.absent = MissingSecretPolicy::Placeholder;
         self
     }
 
@@ -171,7 +171,7 @@ impl Index {
     pub fn apply(
         &mut self,
         changes: impl IntoIterator<Item = (ResourceKey, Option<Arc<Resource>>)>,
-    ) -> Touched {
+    ) -> AffectedProxies {
         self.apply_with([], changes)
     }
 
@@ -185,8 +185,8 @@ impl Index {
         &mut self,
         stand_ins: impl IntoIterator<Item = (ResourceKey, Option<Bytes>)>,
         changes: impl IntoIterator<Item = (ResourceKey, Option<Arc<Resource>>)>,
-    ) -> Touched {
-        let mut touched = Touched::default();
+    ) -> AffectedProxies {
+        let mut touched = AffectedProxies::default();
         // A resource may get another one, or lose it, without a change of its own.
         let others = self.put_stand_ins(stand_ins);
         let mut beyond = !others.is_empty();
@@ -214,7 +214,10 @@ impl Index {
     }
 
     /// Makes the index hold exactly these resources. Who sees no difference is not touched.
-    pub fn replace(&mut self, resources: impl IntoIterator<Item = Arc<Resource>>) -> Touched {
+    pub fn replace(
+        &mut self,
+        resources: impl IntoIterator<Item = Arc<Resource>>,
+    ) -> AffectedProxies {
         self.replace_with([], resources)
     }
 
@@ -223,7 +226,7 @@ impl Index {
         &mut self,
         stand_ins: impl IntoIterator<Item = (ResourceKey, Bytes)>,
         resources: impl IntoIterator<Item = Arc<Resource>>,
-    ) -> Touched {
+    ) -> AffectedProxies {
         let stand_ins = stand_ins.into_iter().map(|(key, spec)| (key, Some(spec)));
         let mut versions: BTreeMap<ResourceKey, Option<Bytes>> = self
             .stand_ins
@@ -260,8 +263,8 @@ impl Index {
     }
 
     /// Takes these for the addresses of host names.
-    pub fn resolve(&mut self, addresses: HostAddresses) -> Touched {
-        let mut touched = Touched::default();
+    pub fn resolve(&mut self, addresses: HostAddresses) -> AffectedProxies {
+        let mut touched = AffectedProxies::default();
         if *self.around.hosts != addresses {
             self.around.hosts = Arc::new(addresses);
             for index in self.meshes.values_mut() {
@@ -294,7 +297,7 @@ impl Index {
     }
 
     /// Why a proxy does not know a name, which is in lower case and not in its view; none: nobody wants it.
-    pub fn name_absence(&self, id: &ProxyId, name: &str) -> Option<NameAbsence> {
+    pub fn name_absence(&self, id: &ProxyId, name: &str) -> Option<UnresolvedReason> {
         self.names
             .absence(&id.mesh, name, &self.meshes, &self.around)
     }
@@ -385,7 +388,7 @@ impl Index {
     }
 
     /// MeshGateways that are not served because of others, in order of mesh and name.
-    pub fn overshadowed(&self) -> impl Iterator<Item = &Overshadowed> {
+    pub fn overshadowed(&self) -> impl Iterator<Item = &ShadowedGateway> {
         self.meshes.values().flat_map(MeshIndex::overshadowed)
     }
 }
@@ -419,21 +422,21 @@ impl Index {
         Some(&known?.get(&id.name)?.proxy)
     }
 
-    fn touch_egresses(&self, touched: &mut Touched) {
+    fn touch_egresses(&self, touched: &mut AffectedProxies) {
         touched.sidecars.extend(self.egresses().cloned());
     }
 
     /// Brings what the ingresses lead to up to date, if there are any.
-    fn settle_offers(&mut self, touched: &mut Touched) {
+    fn settle_offers(&mut self, touched: &mut AffectedProxies) {
         if self.ingresses.all_own(&self.around.zone).next().is_none() {
-            self.offers = Offers::default();
+            self.offers = AvailableServices::default();
         } else if self.offers.settle(&self.meshes, &self.around) {
             self.touch_ingresses(touched);
         }
     }
 
     /// Brings names up to date, if anything that gives them has changed.
-    fn settle_names(&mut self, touched: &mut Touched) {
+    fn settle_names(&mut self, touched: &mut AffectedProxies) {
         let ranges = self.names.ranges();
         if *self.around.ranges != *ranges {
             self.around.ranges = Arc::new(ranges.clone());
@@ -448,7 +451,7 @@ impl Index {
         }
     }
 
-    fn touch_ingresses(&self, touched: &mut Touched) {
+    fn touch_ingresses(&self, touched: &mut AffectedProxies) {
         let own = self.ingresses.all_own(&self.around.zone);
         touched
             .sidecars

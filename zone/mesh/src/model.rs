@@ -3,14 +3,14 @@
 //! Not here: how they are found (index), and what Envoy gets.
 
 mod dataplane;
-mod declared;
 mod egress;
+mod exported;
 mod external;
 mod gateway;
-mod home;
 pub(crate) mod ingress;
+mod loop_guard;
 mod mesh;
-mod offer;
+mod mesh_service;
 mod policy;
 mod route;
 mod secret;
@@ -24,26 +24,26 @@ use torii_resource::{Kind as _, ResourceKey, kinds};
 
 pub use dataplane::{GatewayProxy, SidecarProxy, is_ready};
 pub(crate) use dataplane::{IndexedDataplane, IndexedInbound, PackedSidecar, admin, named};
-pub(crate) use declared::DeclaredService;
-pub use declared::OfferedPort;
 pub use egress::Egress;
 pub(crate) use egress::IndexedEgress;
+pub use exported::{ExportedMesh, ExportedService};
 pub use external::IndexedExternalService;
 pub(crate) use external::secret;
 pub use gateway::Gateway;
-pub use home::{Home, LeadsBack, address_of};
 pub(crate) use ingress::Ingress;
-pub use ingress::{Elsewhere, Remote};
+pub use ingress::{RemoteEndpoint, RemoteService};
+pub use loop_guard::{LocalAddresses, LoopReason, address_of};
 pub use mesh::MeshSettings;
 pub(crate) use mesh::{CaSource, certificates};
-pub use offer::{OfferedMesh, OfferedService};
+pub use mesh_service::ExportedPort;
+pub(crate) use mesh_service::IndexedMeshService;
 pub use policy::ListenerPolicies;
 pub(crate) use policy::{ChangedPolicy, PolicySet, assert_governs};
 pub use route::IndexedRoute;
 pub use secret::SecretData;
 pub use service::{Endpoint, Service};
 pub(crate) use tunnel::TunnelEnd;
-pub use tunnel::{HiddenIngress, HubIngress, IngressTunnels};
+pub use tunnel::{AcceptorIngress, IngressTunnels, InitiatorIngress};
 pub use zone_proxy::ZoneProxy;
 
 /// A proxy of the zone: the key of its Dataplane, or of what it is when it belongs to no mesh.

@@ -7,15 +7,15 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use torii_names::AddressRanges;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
-use torii_resource::policy::{Policy, PolicyKind, Side};
+use torii_resource::policy::{AttachmentPoint, Policy, PolicyKind};
 use torii_resource::tags::{SERVICE, Tags};
+use torii_vip::ActiveVipCidrs;
 
 use crate::model::{
-    Egress, Elsewhere, Gateway, GatewayProxy, Home, IndexedExternalService, IndexedRoute,
-    IngressTunnels, ListenerPolicies, MeshSettings, OfferedMesh, PolicySet, SecretData, Service,
-    SidecarProxy, ZoneProxy, assert_governs, named,
+    Egress, ExportedMesh, Gateway, GatewayProxy, IndexedExternalService, IndexedRoute,
+    IngressTunnels, ListenerPolicies, LocalAddresses, MeshSettings, PolicySet, RemoteService,
+    SecretData, Service, SidecarProxy, ZoneProxy, assert_governs, named,
 };
 use crate::protocol::Protocol;
 
@@ -25,19 +25,19 @@ pub struct GatewayView {
     /// The proxy.
     pub proxy: Arc<GatewayProxy>,
     /// Shape of the proxy: all that it serves.
-    pub shape: Arc<GatewayShape>,
+    pub shape: Arc<GatewayGroupView>,
 }
 
 /// Shape of all gateway proxies with the same tags in the same mesh: all that they serve but their addresses and identities.
 /// Shared by all of them, and the same `Arc` for as long as nothing in it changes.
 #[derive(Clone, Debug)]
-pub struct GatewayShape {
+pub struct GatewayGroupView {
     /// Name of the shape, unique in its mesh.
     pub name: Arc<str>,
     /// `networking.gateway.tags` of the proxies.
     pub tags: Arc<Tags>,
     /// Reach of the routes: all that is behind the services that attached routes name. Its secrets are those of listeners too.
-    pub reach: Reach,
+    pub reach: UpstreamView,
     /// The MeshGateway that they select; none: they have no listeners.
     pub gateway: Option<Arc<Gateway>>,
     /// The listeners of that MeshGateway, in order of the document.
@@ -50,17 +50,17 @@ pub struct GatewayShape {
     pub all_cas: Vec<Arc<SecretData>>,
 }
 
-impl GatewayShape {
+impl GatewayGroupView {
     /// The policies of a kind that select the proxies as a whole, in order of name.
     pub fn policies<K: PolicyKind>(&self) -> impl Iterator<Item = &Policy<K>> + Clone {
-        const { assert_governs::<K>(Side::Gateway) };
+        const { assert_governs::<K>(AttachmentPoint::Gateway) };
         self.policies.of()
     }
 }
 
 /// Reach of proxies: all that is behind the services that they name, and how they get there.
 #[derive(Clone, Debug)]
-pub struct Reach {
+pub struct UpstreamView {
     /// The zone that the proxies are in; empty when there are no zones.
     pub zone: Arc<str>,
     /// The mesh and what it is set to.
@@ -70,15 +70,15 @@ pub struct Reach {
     /// Whether the proxies are at IPv6 addresses.
     pub ipv6: bool,
     /// Home of the proxies: no endpoint is to lead back there.
-    pub home: Home,
+    pub home: LocalAddresses,
     /// Each service that is named and that a Dataplane has. Here as below there may be others, too.
     pub services: OrdMap<Arc<str>, Arc<Service>>,
     /// Protocols of named services when they last had instances, in this zone or in others; none: that was not known.
     pub departed: OrdMap<Arc<str>, Option<Protocol>>,
     /// Each service that is named and that an ExternalService has.
-    pub externals: BTreeMap<Arc<str>, Arc<External>>,
+    pub externals: BTreeMap<Arc<str>, Arc<ExternalServiceView>>,
     /// Each service that is named and that another zone has. Of use only with mTLS.
-    pub elsewhere: OrdMap<Arc<str>, Arc<Elsewhere>>,
+    pub elsewhere: OrdMap<Arc<str>, Arc<RemoteService>>,
     /// Number of addresses that lead into other zones.
     pub ways: u32,
     /// The ZoneEgresses of the zone, in order.
@@ -88,7 +88,7 @@ pub struct Reach {
     /// Secrets of the mesh that are named; those that are not there are absent.
     pub secrets: BTreeMap<Arc<str>, Arc<SecretData>>,
     /// Substitute for secrets that are not there.
-    pub absent: AbsentSecrets,
+    pub absent: MissingSecretPolicy,
 }
 
 /// IP addresses by host name.
@@ -96,7 +96,7 @@ pub type HostAddresses = BTreeMap<Arc<str>, Arc<str>>;
 
 /// Substitute for a secret that is not there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum AbsentSecrets {
+pub enum MissingSecretPolicy {
     /// Nothing: what needs it cannot be served.
     #[default]
     Missing,
@@ -121,7 +121,7 @@ pub struct ListenerView {
 
 /// ExternalServices under the name of one service.
 #[derive(Clone, Debug, PartialEq)]
-pub struct External {
+pub struct ExternalServiceView {
     /// All ExternalServices of that service, in order of name.
     pub services: Vec<Arc<IndexedExternalService>>,
     /// Whether the proxies may reach any of them: a TrafficPermission allows it, or the mesh has none at all
@@ -139,11 +139,11 @@ pub struct SidecarView {
     /// Certificates of the CA of the mesh, in PEM; none when the mesh has no mTLS or its CA is not there.
     pub ca: Option<Arc<SecretData>>,
     /// Substitute for secrets that are not there.
-    pub absent: AbsentSecrets,
+    pub absent: MissingSecretPolicy,
     /// Networks of the virtual addresses.
-    pub ranges: Arc<AddressRanges>,
+    pub ranges: Arc<ActiveVipCidrs>,
     /// Dependencies of its outbounds; none when it has none.
-    pub client: Option<ClientView>,
+    pub client: Option<OutboundView>,
     /// All of the mesh.
     pub(crate) policies: PolicySet,
 }
@@ -167,7 +167,7 @@ impl SidecarView {
     /// let _: fn(&torii_mesh::SidecarView) -> usize = retries;
     /// ```
     pub fn policies<K: PolicyKind>(&self) -> impl Iterator<Item = &Policy<K>> + Clone {
-        const { assert_governs::<K>(Side::Sidecar) };
+        const { assert_governs::<K>(AttachmentPoint::Sidecar) };
         self.policies.of()
     }
 }
@@ -180,13 +180,13 @@ pub struct IngressView {
     /// Zone of the ingress.
     pub zone: Arc<str>,
     /// Home of the ingress: no endpoint is to lead back there.
-    pub home: Home,
+    pub home: LocalAddresses,
     /// Addresses of host names.
     pub hosts: Arc<HostAddresses>,
     /// The ZoneEgresses of the zone, in order.
     pub egresses: Arc<[Egress]>,
     /// Services that the meshes have in the zone, in order of mesh.
-    pub meshes: Vec<Arc<OfferedMesh>>,
+    pub meshes: Vec<Arc<ExportedMesh>>,
     /// Whether it says where other zones reach it.
     pub advertised: bool,
     /// Part that it has in reverse tunnels; none: it has none.
@@ -224,50 +224,50 @@ pub struct EgressService {
 
 /// Dependencies of a proxy's outbounds.
 #[derive(Clone, Debug)]
-pub struct ClientView {
+pub struct OutboundView {
     /// Reach of the outbounds: all that is behind the services that they and TrafficRoutes name.
-    pub reach: Reach,
+    pub reach: UpstreamView,
     /// Names that applications may ask for, and the virtual addresses behind them, by the first of their names.
-    pub names: NamedOutbounds,
+    pub names: VipOutbounds,
     /// Gateways that outbounds name in other meshes, by mesh: those that are open to all meshes. The own mesh may be among
     /// them.
-    pub across: BTreeMap<Arc<str>, Across>,
+    pub across: BTreeMap<Arc<str>, CrossMeshGateways>,
     /// All of the mesh.
     pub(crate) policies: PolicySet,
 }
 
-impl ClientView {
+impl OutboundView {
     /// The policies of a kind that may govern the outbounds, in order of name.
     pub fn policies<K: PolicyKind>(&self) -> impl Iterator<Item = &Policy<K>> + Clone {
-        const { assert_governs::<K>(Side::Client) };
+        const { assert_governs::<K>(AttachmentPoint::Client) };
         self.policies.of()
     }
 }
 
 /// Destinations of names, by the first of their names.
-pub type NamedOutbounds = OrdMap<Arc<str>, Arc<NamedOutbound>>;
+pub type VipOutbounds = OrdMap<Arc<str>, Arc<VipOutbound>>;
 
 /// A name with an address that only the proxy knows, and where connections to it are to go.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NamedOutbound {
+pub struct VipOutbound {
     /// The name, and others for the same.
     pub names: Vec<Arc<str>>,
     /// The address that the names have now, then those that somebody may remember.
     pub addresses: Vec<Ipv4Addr>,
     /// Ports of the name in order, each with its target.
-    pub ports: Vec<(u16, NamedTarget)>,
+    pub ports: Vec<(u16, VipTarget)>,
 }
 
 /// Target of a port of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NamedTarget {
+pub enum VipTarget {
     /// To a service of the own mesh. Nearly all do, and there may be thousands: each with a map of its tags takes ten times as much.
     Service(Arc<str>),
     /// To what has these tags.
     Tags(Arc<Tags>),
 }
 
-impl NamedTarget {
+impl VipTarget {
     /// The tags of the destination.
     pub fn tags(&self) -> Cow<'_, Tags> {
         match self {
@@ -287,7 +287,7 @@ impl NamedTarget {
     }
 }
 
-impl From<&Arc<Tags>> for NamedTarget {
+impl From<&Arc<Tags>> for VipTarget {
     fn from(tags: &Arc<Tags>) -> Self {
         match tags.get(SERVICE) {
             Some(service) if tags.len() == 1 => Self::Service(Arc::from(service.as_str())),
@@ -296,9 +296,9 @@ impl From<&Arc<Tags>> for NamedTarget {
     }
 }
 
-impl NamedOutbound {
+impl VipOutbound {
     /// Target of a port; none when the name does not have it.
-    pub fn target(&self, port: u16) -> Option<&NamedTarget> {
+    pub fn target(&self, port: u16) -> Option<&VipTarget> {
         let mut ports = self.ports.iter();
         ports
             .find(|(own, _)| *own == port)
@@ -313,9 +313,9 @@ impl NamedOutbound {
 
 /// Gateways of another mesh that are open to all meshes.
 #[derive(Clone, Debug)]
-pub struct Across {
+pub struct CrossMeshGateways {
     /// The gateways by their service. What the mesh is set to is what the client's mesh is set to: that decides the way.
-    pub reach: Reach,
+    pub reach: UpstreamView,
     /// Certificates of the CA of the mesh, in PEM; none when it has no mTLS or its CA is not there.
     pub ca: Option<Arc<SecretData>>,
 }

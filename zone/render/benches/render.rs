@@ -13,10 +13,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use torii_mesh::{Index, ProxyId};
-use torii_names::AddressLease;
-use torii_render::{Program, Renderer, Resolver, SidecarRenderer, TypeUrl, render_gateway};
+use torii_render::{
+    DataplaneFeatures, DnsMode, Renderer, SidecarRenderer, TypeUrl, render_gateway,
+};
 use torii_resource::format::universal;
 use torii_resource::{Resource, ResourceKey};
+use torii_vip::VipLease;
 
 const ROUNDS: usize = 51;
 
@@ -157,11 +159,11 @@ fn instance(service: usize, port: usize) -> Arc<Resource> {
 /// The virtual address of a service's name.
 fn lease(service: usize) -> Arc<Resource> {
     let number = u32::try_from(service).unwrap();
-    let lease = AddressLease {
+    let lease = VipLease {
         name: format!("svc-{service}.mesh").into(),
         unused_since: None,
         lingers: false,
-        origin: torii_names::NameOrigin::default(),
+        origin: torii_vip::HostnameOrigin::default(),
     };
     Arc::new(lease.resource(Ipv4Addr::from_bits(0xf000_0001 + number)))
 }
@@ -190,9 +192,9 @@ fn application(services: usize, by_name: bool) {
         mesh: "default".to_owned(),
         name: "app".to_owned(),
     };
-    let program = Program {
-        resolver: by_name.then_some(Resolver::Port(15_053)),
-        ..Program::default()
+    let program = DataplaneFeatures {
+        resolver: by_name.then_some(DnsMode::Port(15_053)),
+        ..DataplaneFeatures::default()
     };
     let mut renderer = SidecarRenderer::default();
     let start = Instant::now();

@@ -3,28 +3,28 @@
 
 use std::sync::Arc;
 
-use torii_mesh::{ClientView, EgressMesh, Protocol, ZoneProxy};
+use torii_mesh::{EgressMesh, OutboundView, Protocol, ZoneProxy};
 use torii_proto::envoy::config::listener::v3::FilterChain;
 use torii_resource::policy;
 use torii_resource::tags::{SERVICE, Tags};
 
+use crate::diagnostics::RenderDiagnostics;
 use crate::inbound::listener::filter;
 use crate::inbound::model::{ServedInbound, Workload};
-use crate::inbound::{permission, rules};
+use crate::inbound::{rbac, rules};
 use crate::ingress::listener::{asks_for, name};
-use crate::part::Part;
-use crate::reach::backend::{self, Facts, KnownService, Way};
-use crate::reach::cluster::{self, Wanted};
-use crate::reach::governing::{Governing, OfClient};
-use crate::report::Report;
+use crate::resource::XdsResource;
 use crate::tls::context;
+use crate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind};
+use crate::upstream::cluster::{self, ClusterSpec};
+use crate::upstream::policies::{PolicySource, SidecarPolicies};
 use crate::wire;
 
 /// A way out of the mesh.
 #[derive(Debug)]
-pub(crate) struct WayOut {
+pub(crate) struct EgressRoute {
     pub(crate) chain: FilterChain,
-    pub(crate) cluster: Part,
+    pub(crate) cluster: XdsResource,
     /// Secrets that the chain asks for.
     pub(crate) secrets: Vec<Arc<str>>,
 }
@@ -33,25 +33,25 @@ pub(crate) struct WayOut {
 /// which is reported.
 pub(crate) fn way_out(
     proxy: &ZoneProxy,
-    (mesh, client): (&EgressMesh, &ClientView),
+    (mesh, client): (&EgressMesh, &OutboundView),
     destination: &Tags,
     (server_name, cluster): (&str, &str),
-    report: &mut Report,
-) -> Option<WayOut> {
-    let matched = KnownService::of(&client.reach, destination).matched(destination);
+    report: &mut RenderDiagnostics,
+) -> Option<EgressRoute> {
+    let matched = ServiceInfo::of(&client.reach, destination).matched(destination);
     let tags = &Tags::from(&matched.first()?.tags);
     let protocol = backend::spoken_outside(&matched).unwrap_or(Protocol::Tcp);
     let service = destination.get(SERVICE)?;
-    let wanted = Wanted {
+    let wanted = ClusterSpec {
         name: cluster,
         destination,
-        facts: Facts {
-            way: Way::External,
+        facts: DestinationInfo {
+            way: UpstreamKind::External,
             protocol,
         },
         http: protocol.is_http(),
-        governing: Governing::Outbound {
-            policies: OfClient { client, proxy: &[] },
+        governing: PolicySource::Outbound {
+            policies: SidecarPolicies { client, proxy: &[] },
             service,
             balancer: None,
         },
@@ -78,7 +78,7 @@ pub(crate) fn way_out(
     let mut filters: Vec<_> = matched
         .iter()
         .map(|one| policy::for_inbound(mesh.own.policies(), &one.tags))
-        .map(|permission| permission::filter(&mesh.own.mesh.name, cluster, permission))
+        .map(|permission| rbac::filter(&mesh.own.mesh.name, cluster, permission))
         .collect();
     filters.dedup();
     filters.push(filter(&inbound, &rules));
@@ -90,7 +90,7 @@ pub(crate) fn way_out(
         transport_socket_connect_timeout: wire::millis(context::HANDSHAKE_MILLIS),
         ..FilterChain::default()
     };
-    Some(WayOut {
+    Some(EgressRoute {
         chain,
         cluster: built.cluster,
         secrets: tls.secrets,

@@ -8,46 +8,46 @@
 //!
 //! Nothing here writes configuration.
 
-mod arrival;
-mod choose;
-mod client;
-mod edits;
-mod effect;
+mod action;
+mod header_mutation;
+mod header_value;
 mod headers;
 mod limits;
 mod matching;
 mod model;
+mod normalize;
+mod outbound;
 mod pattern;
 mod query;
 mod request;
+mod select;
+mod select_gateway;
 #[cfg(test)]
 pub(crate) mod tests;
 mod trace;
-mod value;
-mod which;
 
 use torii_mesh::GatewayView;
 
-pub use client::{
-    ClientExplanation, ClientOutcome, ClientQuestion, ClientQuestionError, ClientScene,
+pub use outbound::{
+    OutboundContext, OutboundExplanation, OutboundOutcome, OutboundQuery, OutboundQueryError,
     explain_client,
 };
 pub use request::{GatewayRequest, UrlError};
+pub use select_gateway::{ExplainRequest, GatewaySelector, GatewaySelectorError};
 pub use trace::{
-    Answered, Author, BackendProblem, BackendTrace, Choice, EditKind, EditTrace, EndpointTrace,
-    Explanation, Forwarded, HeaderLine, MirrorTrace, RequestLimits, RequestOutcome, RouteChoice,
-    RouteStep, SeenRequest, TraceStep,
+    BackendProblem, BackendTrace, Choice, EditKind, EditTrace, EndpointTrace, Explanation,
+    Forwarded, HeaderLine, LocalReply, MirrorTrace, NormalizedRequest, RequestLimits,
+    RequestOutcome, ResponseSource, RouteChoice, RouteStep, TraceStep,
 };
-pub use which::{ExplainQuestion, Which, WhichError};
 
 use crate::gateway::entry::RouteEntry;
-use crate::gateway::sort::{self, SortKey};
-use crate::gateway::{governed, hidden};
+use crate::gateway::precedence::{self, SortKey};
+use crate::gateway::{policies, shadowed};
 use crate::policy::proxy_template;
 
-use choose::Chosen;
-use effect::Effect;
-use model::{Model, Way};
+use action::MatchedRoute;
+use model::{ChainDestination, Model};
+use select::Selected;
 
 /// Explains what the gateway of this view does with the request.
 pub fn explain(view: &GatewayView, request: &GatewayRequest) -> Explanation {
@@ -58,7 +58,7 @@ pub fn explain(view: &GatewayView, request: &GatewayRequest) -> Explanation {
             .gateway
             .as_ref()
             .map(|gateway| gateway.key.to_string()),
-        request: SeenRequest::of(request),
+        request: NormalizedRequest::of(request),
         ..Explanation::default()
     };
     let model = Model::of(view);
@@ -70,7 +70,7 @@ pub fn explain(view: &GatewayView, request: &GatewayRequest) -> Explanation {
 
 /// A ProxyTemplate changes in Envoy's own terms what was explained: it is beyond this model.
 fn not_explained(view: &GatewayView) -> Option<String> {
-    let template = governed::template(&view.shape)?;
+    let template = policies::template(&view.shape)?;
     let changes = proxy_template::changes(&template.spec);
     (!changes.is_empty()).then(|| {
         format!(
@@ -88,15 +88,15 @@ fn outcome(
     explanation: &mut Explanation,
 ) -> RequestOutcome {
     let listeners = model.listeners();
-    let Chosen { step, found } = choose::listener(request, &listeners);
+    let Selected { step, found } = select::listener(request, &listeners);
     explanation.listener = step;
     let Some(listener) = found else {
-        return choose::no_listener(request, &explanation.listener);
+        return select::no_listener(request, &explanation.listener);
     };
-    if let Some(closed) = choose::speaks_otherwise(request, listener) {
+    if let Some(closed) = select::speaks_otherwise(request, listener) {
         return closed;
     }
-    let Chosen { step, found } = choose::chain(request, &listener.chains);
+    let Selected { step, found } = select::chain(request, &listener.chains);
     explanation.filter_chain = step;
     let Some(chain) = found else {
         return RequestOutcome::Closed {
@@ -104,39 +104,39 @@ fn outcome(
         };
     };
     let hosts = match &chain.way {
-        Way::Hosts(hosts) => hosts,
-        Way::Clusters(clusters) => return effect::connected(model, clusters),
+        ChainDestination::Hosts(hosts) => hosts,
+        ChainDestination::Clusters(clusters) => return action::connected(model, clusters),
     };
-    let mut headers = match arrival::arrive(request) {
+    let mut headers = match normalize::arrive(request) {
         Ok(headers) => headers,
         Err(answer) => return RequestOutcome::Answered(answer),
     };
     explanation.request.path.clone_from(&headers.path);
-    let Chosen { step, found } = choose::host(&headers.authority, hosts);
+    let Selected { step, found } = select::host(&headers.authority, hosts);
     explanation.virtual_host = step;
     let Some(host) = found else {
-        return RequestOutcome::Answered(Answered::by_envoy(
+        return RequestOutcome::Answered(LocalReply::by_envoy(
             404,
             "no virtual host has this host name",
         ));
     };
     if host.misdirected {
         let reason = "another listener of the port serves this host: the client is told to connect again for it";
-        return RequestOutcome::Answered(Answered::by_envoy(421, reason));
+        return RequestOutcome::Answered(LocalReply::by_envoy(421, reason));
     }
     let of_host = Model::host_headers(listener, host);
     let entries = model.entries(chain, host);
     if entries.is_empty() {
-        return RequestOutcome::Answered(effect::no_routes(&of_host, &headers));
+        return RequestOutcome::Answered(action::no_routes(&of_host, &headers));
     }
     explanation.notes.extend(hidden(&host.hostname, &entries));
-    let (step, found) = choose::route(&entries, &headers, &mut explanation.notes);
+    let (step, found) = select::route(&entries, &headers, &mut explanation.notes);
     explanation.route = step;
     let Some(entry) = found else {
         let reason = "no route of the virtual host matches";
-        return RequestOutcome::Answered(Answered::by_envoy(404, reason));
+        return RequestOutcome::Answered(LocalReply::by_envoy(404, reason));
     };
-    Effect {
+    MatchedRoute {
         model,
         host,
         entry,
@@ -148,9 +148,9 @@ fn outcome(
 
 /// The matches of a host that no request comes to: whoever asks may have one of them in mind.
 fn hidden(hostname: &str, entries: &[RouteEntry<'_>]) -> Vec<String> {
-    let keys: Vec<SortKey> = entries.iter().map(sort::key).collect();
+    let keys: Vec<SortKey> = entries.iter().map(precedence::key).collect();
     let keys: Vec<&SortKey> = keys.iter().collect();
-    let found = hidden::find(hostname, &keys, |place| Some(entries[place].criteria));
+    let found = shadowed::find(hostname, &keys, |place| Some(entries[place].criteria));
     let told = found.into_iter();
     told.map(|(key, reason)| format!("{} of {} {reason}", key.field(), key.name))
         .collect()

@@ -5,18 +5,18 @@
 
 pub(crate) mod action;
 pub(crate) mod certificate;
-pub(crate) mod chain;
-pub(crate) mod criteria;
 pub(crate) mod entry;
 pub(crate) mod filter;
-pub(crate) mod governed;
-pub(crate) mod hidden;
-pub(crate) mod hosts;
-pub(crate) mod inert;
+pub(crate) mod filter_chain;
+pub(crate) mod ineffective;
 pub(crate) mod listener;
 pub(crate) mod plan;
+pub(crate) mod policies;
+pub(crate) mod precedence;
 pub(crate) mod redirect;
 pub(crate) mod route;
+pub(crate) mod route_match;
 pub(crate) mod runtime;
-pub(crate) mod sort;
+pub(crate) mod shadowed;
 pub(crate) mod tags;
+pub(crate) mod virtual_hosts;

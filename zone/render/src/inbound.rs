@@ -7,7 +7,7 @@ pub(crate) mod cluster;
 pub(crate) mod http;
 pub(crate) mod listener;
 pub(crate) mod model;
-pub(crate) mod permission;
 pub(crate) mod probe;
+pub(crate) mod rbac;
 pub(crate) mod rules;
 pub(crate) mod source;

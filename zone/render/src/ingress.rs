@@ -5,4 +5,4 @@
 
 pub(crate) mod cluster;
 pub(crate) mod listener;
-pub(crate) mod passage;
+pub(crate) mod sni_route;

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use torii_proto::descriptor::{self, DescriptorError};
-use torii_resource::private;
+use torii_resource::redact;
 
-use crate::part::{Parts, TypeUrl};
+use crate::resource::{TypeUrl, XdsSnapshot};
 
-pub use torii_resource::private::PrivateKeys;
+pub use torii_resource::redact::RedactionMode;
 
 /// Configuration of one proxy's Envoy: for each type a map from resource name to the resource. Always in the same order.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -43,12 +43,12 @@ impl ConfigDocument {
     ///
     /// # Errors
     /// When a part holds a message that this build does not know.
-    pub fn of(parts: &Parts, keys: PrivateKeys) -> Result<Self, DescriptorError> {
+    pub fn of(parts: &XdsSnapshot, keys: RedactionMode) -> Result<Self, DescriptorError> {
         let mut document = Self::default();
         for (of, part) in parts.iter() {
             let mut json = descriptor::to_json(of.as_str(), &part.body)?;
-            if keys == PrivateKeys::Masked {
-                private::hide_in_envoy(of.as_str(), &mut json);
+            if keys == RedactionMode::Masked {
+                redact::hide_in_envoy(of.as_str(), &mut json);
             }
             write_whole_numbers(&mut json);
             document.of_type_mut(of).insert(part.name.clone(), json);
@@ -103,10 +103,10 @@ mod tests {
     use torii_proto::envoy::extensions::transport_sockets::tls::v3::{Secret, TlsCertificate};
 
     use super::*;
-    use crate::part::Part;
-    use torii_resource::private::{MASK, MASK_BASE64};
+    use crate::resource::XdsResource;
+    use torii_resource::redact::{MASK, MASK_BASE64};
 
-    fn certificate() -> Parts {
+    fn certificate() -> XdsSnapshot {
         let inline = |text: &str| {
             Some(DataSource {
                 specifier: Some(Specifier::InlineBytes(text.as_bytes().to_vec())),
@@ -121,14 +121,14 @@ mod tests {
                 ..TlsCertificate::default()
             })),
         };
-        let mut parts = Parts::new();
-        parts.insert(TypeUrl::Secret, Part::new("cert", &secret));
+        let mut parts = XdsSnapshot::new();
+        parts.insert(TypeUrl::Secret, XdsResource::new("cert", &secret));
         parts
     }
 
     #[test]
     fn a_private_key_is_masked_and_its_certificate_is_not() {
-        let document = ConfigDocument::of(&certificate(), PrivateKeys::Masked).unwrap();
+        let document = ConfigDocument::of(&certificate(), RedactionMode::Masked).unwrap();
         let expected = json!({
             "name": "cert",
             "tlsCertificate": {
@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn a_private_key_is_shown_on_request() {
-        let document = ConfigDocument::of(&certificate(), PrivateKeys::Shown).unwrap();
+        let document = ConfigDocument::of(&certificate(), RedactionMode::Shown).unwrap();
         let key = &document.secrets["cert"]["tlsCertificate"]["privateKey"];
         assert_eq!(*key, json!({"inlineBytes": "a2V5"}));
     }
@@ -159,7 +159,7 @@ mod tests {
                 "password": {"filename": "/etc/password"},
             }],
         }}}}]});
-        private::hide_in_envoy(TypeUrl::Listener.as_str(), &mut json);
+        redact::hide_in_envoy(TypeUrl::Listener.as_str(), &mut json);
         let context =
             &json["filterChains"][0]["transportSocket"]["typedConfig"]["commonTlsContext"];
         let expected = json!({

@@ -2,52 +2,56 @@
 //!
 //! PURE: no I/O, no clock, no randomness, no unordered maps: the same view gives the same bytes. What goes wrong in one
 //! listener or route is reported in [`Rendered::errors`] and leaves the rest serving. Sessions, order and warming are not
-//! here: a proxy's [`Parts`] say by name what depends on what.
+//! here: a proxy's [`XdsSnapshot`] say by name what depends on what.
 
-mod bare;
+mod diagnostics;
+mod dp_features;
+mod ecds;
 mod egress;
 mod explain;
+mod fallback;
+mod filter_config;
+mod fractional_percent;
 mod gateway;
 mod http;
 mod inbound;
 mod ingress;
 mod interner;
 mod json;
-pub mod last_good;
-mod lasting;
+pub mod last_known_good;
 mod outbound;
-mod part;
 mod policy;
-mod program;
 mod proxy;
-mod reach;
-mod report;
-mod scoped;
-mod share;
-mod switch;
+mod resource;
+mod scoped_routes;
 pub mod tls;
 mod tunnel;
+mod upstream;
 mod wire;
 
-pub use bare::without_logs;
+pub use dp_features::{DataplaneFeatures, DnsMode};
+pub use ecds::{EcdsRouteTables, lasting_sidecar};
 pub use explain::{
-    Answered, Author, BackendProblem, BackendTrace, Choice, ClientExplanation, ClientOutcome,
-    ClientQuestion, ClientQuestionError, ClientScene, EditKind, EditTrace, EndpointTrace,
-    ExplainQuestion, Explanation, Forwarded, GatewayRequest, HeaderLine, MirrorTrace,
-    RequestLimits, RequestOutcome, RouteChoice, RouteStep, SeenRequest, TraceStep, UrlError, Which,
-    WhichError, explain, explain_client,
+    BackendProblem, BackendTrace, Choice, EditKind, EditTrace, EndpointTrace, ExplainRequest,
+    Explanation, Forwarded, GatewayRequest, GatewaySelector, GatewaySelectorError, HeaderLine,
+    LocalReply, MirrorTrace, NormalizedRequest, OutboundContext, OutboundExplanation,
+    OutboundOutcome, OutboundQuery, OutboundQueryError, RequestLimits, RequestOutcome,
+    ResponseSource, RouteChoice, RouteStep, TraceStep, UrlError, explain, explain_client,
 };
+pub use fallback::without_logs;
 pub use inbound::probe::{follow_probes, service_probes};
-pub use interner::PartInterner;
-pub use json::{ConfigDocument, PrivateKeys};
-pub use lasting::{LastingTables, lasting_sidecar};
-pub use outbound::resolver::NAMES_TABLE;
-pub use part::{Part, PartError, PartVersion, Parts, Rendered, TypeUrl, XdsMessage};
-pub use program::{Program, Resolver};
+pub use interner::XdsInterner;
+pub use json::{ConfigDocument, RedactionMode};
+pub use outbound::dns_table::NAMES_TABLE;
 pub use proxy::egress::render_egress;
 pub use proxy::gateway::render_gateway;
 pub use proxy::ingress::render_ingress;
-pub use proxy::renderer::{Own, OwnRenderer, ProxyIdentity, Renderer, ShapeRenderer, SharedParts};
+pub use proxy::renderer::{
+    GroupRenderer, PerProxyInput, PerProxyRenderer, ProxyIdentity, Renderer, SharedResources,
+};
 pub use proxy::sidecar::{SidecarRenderer, render_sidecar};
-pub use reach::name::service_of_cluster;
-pub use scoped::{HostTables, ScopedListeners};
+pub use resource::{
+    Rendered, TypeUrl, XdsMessage, XdsResource, XdsResourceError, XdsResourceVersion, XdsSnapshot,
+};
+pub use scoped_routes::{ScopedListeners, ScopedRouteTables};
+pub use upstream::name::service_of_cluster;

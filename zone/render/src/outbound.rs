@@ -4,9 +4,9 @@
 //! `model`, `target` decide; `listener`, `http` write messages, and clusters are made in `reach`. `resolver` tells the
 //! applications' DNS which names there are, `passthrough` takes what the kernel redirects and no other listener is for.
 
+pub(crate) mod dns_table;
 pub(crate) mod http;
 pub(crate) mod listener;
 pub(crate) mod model;
 pub(crate) mod passthrough;
-pub(crate) mod resolver;
 pub(crate) mod target;

@@ -6,20 +6,20 @@
 //! the policy means.
 
 pub(crate) mod access_log;
-pub(crate) mod balance;
 pub(crate) mod circuit_breaker;
 mod duration;
 pub(crate) mod fault_injection;
 mod header;
 pub(crate) mod health_check;
-mod panic;
+pub(crate) mod load_balancer;
+mod panic_threshold;
 pub(crate) mod proxy_template;
 pub(crate) mod rate_limit;
 pub(crate) mod retry;
 pub(crate) mod timeout;
-pub(crate) mod trace;
+pub(crate) mod tracing;
 
 #[cfg(test)]
-pub(crate) mod envoy_accepts;
+pub(crate) mod envoy_validate;
 #[cfg(test)]
 mod tests;

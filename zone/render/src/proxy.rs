@@ -2,10 +2,10 @@
 //!
 //! A file here says which parts there are and in which order they are made, never what is in them.
 
-pub(crate) mod client;
 pub(crate) mod egress;
 pub(crate) mod gateway;
 pub(crate) mod ingress;
-pub(crate) mod outbounds;
+pub(crate) mod outbound;
+pub(crate) mod outbound_cache;
 pub(crate) mod renderer;
 pub(crate) mod sidecar;

@@ -9,12 +9,12 @@ pub(crate) mod inspector;
 mod pem;
 mod private_key;
 pub mod secret;
+mod secret_string;
 pub(crate) mod sni;
-mod text;
 
 pub(crate) use certificate::are_for;
 pub use certificate::{CaBundle, KeyType, ServerCertificate};
 pub use context::{ExternalTls, Pem, TlsSocket};
 pub use secret::{CertificateSource, SecretName};
+pub use secret_string::SecretString;
 pub use sni::sni;
-pub use text::SecretText;

@@ -4,8 +4,8 @@
 //! A tunnel is HTTP/2; each connection through it is a CONNECT stream, whose bytes are those of the clients: TLS between the
 //! proxies of the mesh goes from end to end.
 
-mod hidden;
-mod hub;
+mod acceptor;
+mod initiator;
 mod message;
 
 use torii_mesh::{IngressTunnels, ZoneProxy};
@@ -20,12 +20,12 @@ use torii_proto::envoy::config::endpoint::v3::{
 };
 use torii_proto::envoy::google::protobuf::Duration;
 
-use crate::part::{Parts, TypeUrl};
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::policy::circuit_breaker;
 use crate::proxy::renderer::ProxyIdentity;
-use crate::reach::cluster::{BUFFER_LIMIT, STREAM_WINDOW};
-use crate::report::{PartPlace, Report};
+use crate::resource::{TypeUrl, XdsSnapshot};
 use crate::tls::secret;
+use crate::upstream::cluster::{BUFFER_LIMIT, STREAM_WINDOW};
 use crate::wire;
 
 /// Both ends ask each other that often whether they are there, and wait so long for the answer: a firewall that has forgotten a
@@ -44,8 +44,8 @@ pub(crate) fn add(
     tunnels: &IngressTunnels,
     identity: Option<&ProxyIdentity>,
     inside: &str,
-    parts: &mut Parts,
-    report: &mut Report,
+    parts: &mut XdsSnapshot,
+    report: &mut RenderDiagnostics,
 ) {
     let Some(identity) = identity else { return };
     match tunnels {
@@ -53,17 +53,17 @@ pub(crate) fn add(
             if hidden.is_empty() {
                 return;
             }
-            hub::add(proxy, *port, hidden, parts);
+            acceptor::add(proxy, *port, hidden, parts);
         }
         IngressTunnels::Hidden {
             hub: Some(other),
             id,
             ..
-        } => hidden::add(id, other, inside, parts),
+        } => initiator::add(id, other, inside, parts),
         IngressTunnels::Hidden {
             hub: None, through, ..
         } => {
-            let place = PartPlace {
+            let place = DiagnosticLocation {
                 part: inside,
                 resource: &proxy.id.key(),
             };

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use torii_auth::token;
 
-use crate::client::RestClient;
-use crate::context::{Context, ContextFile, ControlPlaneTarget, HiddenText};
 use crate::error::Failure;
+use torii_client::RestClient;
+use torii_client::context::{Context, ContextFile, ControlPlaneTarget, RedactedString};
 
 use super::FileFlag;
 
@@ -56,7 +56,7 @@ impl Add {
             address: addresses.next(),
             addresses: addresses.collect(),
             ca: Some(read(&self.ca_file)?),
-            token: Some(HiddenText::new(&token)),
+            token: Some(RedactedString::new(&token)),
             ..Context::default()
         };
         // What cannot be called is refused now, not by each command later.

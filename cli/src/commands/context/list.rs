@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::error::Failure;
-use crate::output::table::Grid;
+use crate::output::table::TextTable;
 
 use super::FileFlag;
 
@@ -17,7 +17,7 @@ pub(super) struct List {
 impl List {
     pub(super) fn run(&self) -> Result<String, Failure> {
         let (_, file) = self.file.load()?;
-        let mut grid = Grid::new(&["CURRENT", "NAME", "ADDRESS"], false);
+        let mut grid = TextTable::new(&["CURRENT", "NAME", "ADDRESS"], false);
         for (name, context) in &file.contexts {
             let current = file.current.as_ref() == Some(name);
             let address = context.address.iter().chain(&context.addresses).next();

@@ -2,8 +2,8 @@
 
 use clap::Args;
 
-use crate::context::ContextFile;
 use crate::error::Failure;
+use torii_client::context::ContextFile;
 
 use super::FileFlag;
 

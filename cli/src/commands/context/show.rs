@@ -2,8 +2,8 @@
 
 use clap::Args;
 
-use crate::context::{ConnectionFlags, ContextFile, ControlPlaneTarget};
 use crate::error::Failure;
+use torii_client::context::{ConnectionFlags, ContextFile, ControlPlaneTarget};
 
 use super::FileFlag;
 

@@ -2,8 +2,8 @@
 
 use clap::Args;
 
-use crate::context::{ConnectionFlags, ContextFile};
 use crate::error::Failure;
+use torii_client::context::{ConnectionFlags, ContextFile};
 
 use super::FileFlag;
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use torii_api::status::{ProxyState, Status};
+use torii_api_types::status::{ProxyState, Status};
 
-use crate::playground::{ProbeAnswer, Site, SiteError, route_with_header, wait_until};
+use torii_local::{Playground, PlaygroundError, ProbeResponse, route_with_header, wait_until};
 
 use super::Story;
-use super::abroad::Abroad;
+use super::cross_zone::CrossZoneCheck;
 
 const HEADER: &str = "x-torii-demo";
 pub(super) const DEADLINE: Duration = Duration::from_secs(60);
@@ -15,7 +15,7 @@ pub(super) const DEADLINE: Duration = Duration::from_secs(60);
 const ROWS: usize = 20;
 
 /// Breaks one thing after the other.
-pub(super) async fn check(site: &Site, story: &Story) -> Result<(), SiteError> {
+pub(super) async fn check(site: &Playground, story: &Story) -> Result<(), PlaygroundError> {
     story.step("sending requests through both gateways");
     all_answer(site, None).await?;
 
@@ -23,7 +23,7 @@ pub(super) async fn check(site: &Site, story: &Story) -> Result<(), SiteError> {
     story.step(&format!(
         "asking in zone {first} for a service that only zone {second} has"
     ));
-    let abroad = Abroad::open(site, [first, second]).await?;
+    let abroad = CrossZoneCheck::open(site, [first, second]).await?;
     abroad.ask_zone(site).await?;
     story.step("asking the gateway of another mesh, over mutual TLS");
     abroad.ask_mesh(site).await?;
@@ -84,40 +84,46 @@ pub(super) async fn check(site: &Site, story: &Story) -> Result<(), SiteError> {
     site.check().await
 }
 
-fn two_zones(site: &Site) -> Result<[&str; 2], SiteError> {
+fn two_zones(site: &Playground) -> Result<[&str; 2], PlaygroundError> {
     match site.zones() {
         [first, second, ..] => Ok([first.control_plane.name(), second.control_plane.name()]),
-        _ => Err(SiteError::Broken("the check needs two zones".to_owned())),
+        _ => Err(PlaygroundError::Broken(
+            "the check needs two zones".to_owned(),
+        )),
     }
 }
 
 /// Writes the route with another header value, and sees it in every zone.
-async fn change(site: &Site, value: &str) -> Result<(), SiteError> {
+async fn change(site: &Playground, value: &str) -> Result<(), PlaygroundError> {
     site.apply_and_wait(&route_with_header(HEADER, value))
         .await?;
     for zone in site.zones() {
         let name = zone.control_plane.name();
         // `--wait` has said that it is served: the first answer must have it.
-        let answer = site.ask(name, "/").await.map_err(SiteError::Broken)?;
-        expect(name, &answer, Some(value)).map_err(SiteError::Broken)?;
+        let answer = site.ask(name, "/").await.map_err(PlaygroundError::Broken)?;
+        expect(name, &answer, Some(value)).map_err(PlaygroundError::Broken)?;
     }
     Ok(())
 }
 
 /// Every answer of every gateway is right, many times.
-async fn all_answer(site: &Site, value: Option<&str>) -> Result<(), SiteError> {
+async fn all_answer(site: &Playground, value: Option<&str>) -> Result<(), PlaygroundError> {
     for _ in 0..ROWS {
         for zone in site.zones() {
             let name = zone.control_plane.name();
-            let answer = site.ask(name, "/").await.map_err(SiteError::Broken)?;
-            expect(name, &answer, value).map_err(SiteError::Broken)?;
+            let answer = site.ask(name, "/").await.map_err(PlaygroundError::Broken)?;
+            expect(name, &answer, value).map_err(PlaygroundError::Broken)?;
         }
     }
     Ok(())
 }
 
 /// A gateway that was restarted comes to the right answer.
-async fn answers(site: &Site, zone: &str, value: Option<&str>) -> Result<(), SiteError> {
+async fn answers(
+    site: &Playground,
+    zone: &str,
+    value: Option<&str>,
+) -> Result<(), PlaygroundError> {
     let what = format!("the gateway of zone {zone} answers again");
     wait_until(&what, DEADLINE, || async {
         let answer = site.ask(zone, "/").await?;
@@ -126,7 +132,7 @@ async fn answers(site: &Site, zone: &str, value: Option<&str>) -> Result<(), Sit
     .await
 }
 
-fn expect(zone: &str, answer: &ProbeAnswer, value: Option<&str>) -> Result<(), String> {
+fn expect(zone: &str, answer: &ProbeResponse, value: Option<&str>) -> Result<(), String> {
     let found = answer.header(HEADER);
     if answer.status.is_success() && answer.body == zone && found == value.unwrap_or_default() {
         return Ok(());
@@ -140,7 +146,7 @@ fn expect(zone: &str, answer: &ProbeAnswer, value: Option<&str>) -> Result<(), S
 }
 
 /// The status when every zone is connected and every gateway has acknowledged everything.
-pub(super) async fn settled(site: &Site) -> Result<Status, SiteError> {
+pub(super) async fn settled(site: &Playground) -> Result<Status, PlaygroundError> {
     wait_until(
         "every gateway is shown as acknowledged",
         DEADLINE,

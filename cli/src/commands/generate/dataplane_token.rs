@@ -8,12 +8,12 @@ use serde_json::json;
 use torii_resource::tags::SERVICE;
 
 use crate::commands::connect;
-use crate::context::ConnectionFlags;
-use crate::dataplane::{ProxyType, StartingProxy, read, variable};
 use crate::error::{Exit, Failure};
 use crate::output::error::warn;
 use crate::output::{Terminal, print};
-use crate::span::Span;
+use torii_agent::{ProxyType, StartingProxy, read, variable};
+use torii_client::context::ConnectionFlags;
+use torii_runtime::duration::DurationArg;
 
 use super::{grouped, tag};
 
@@ -73,7 +73,7 @@ pub(super) struct DataplaneToken {
 
     /// How long, e.g. 720h or 30d
     #[arg(long, value_name = "TIME", default_value = "720h")]
-    valid_for: Span,
+    valid_for: DurationArg,
 
     #[command(flatten)]
     connection: ConnectionFlags,

@@ -4,10 +4,10 @@ use clap::Args;
 use serde_json::json;
 
 use crate::commands::connect;
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, print};
-use crate::span::Span;
+use torii_client::context::ConnectionFlags;
+use torii_runtime::duration::DurationArg;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -28,7 +28,7 @@ pub(super) struct UserToken {
 
     /// How long, e.g. 720h or 30d
     #[arg(long, value_name = "TIME", default_value = "24h")]
-    valid_for: Span,
+    valid_for: DurationArg,
 
     #[command(flatten)]
     connection: ConnectionFlags,

@@ -5,10 +5,10 @@ use serde_json::json;
 use torii_zone::config::{ZoneConfigError, is_zone_name};
 
 use crate::commands::connect;
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, print};
-use crate::span::Span;
+use torii_client::context::ConnectionFlags;
+use torii_runtime::duration::DurationArg;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -35,7 +35,7 @@ pub(super) struct ZoneToken {
 
     /// How long, e.g. 720h or 30d
     #[arg(long, value_name = "TIME", default_value = "720h")]
-    valid_for: Span,
+    valid_for: DurationArg,
 
     #[command(flatten)]
     connection: ConnectionFlags,

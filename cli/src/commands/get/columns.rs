@@ -9,7 +9,7 @@ use torii_resource::kind::Descriptor;
 use torii_resource::{Access, Scope};
 
 use crate::output::age::{left, since};
-use crate::output::table::Grid;
+use crate::output::table::TextTable;
 
 /// Field with the zones that have a Secret; added for a table alone.
 pub(super) const ZONES: &str = "torii.io/in-zones";
@@ -102,7 +102,7 @@ pub(super) fn table(
     if located {
         heads.push("ZONES");
     }
-    let mut grid = Grid::new(&heads, false);
+    let mut grid = TextTable::new(&heads, false);
     for resource in resources {
         let mut cells = Vec::with_capacity(heads.len());
         if kind.scope == Scope::Mesh {
@@ -211,11 +211,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::commands::kind;
+    use crate::commands::kind_arg;
 
     fn shown(name: &str, resource: Value, is_wide: bool) -> String {
         let now = "2026-03-01T12:00:00Z".parse().unwrap();
-        table(kind::find(name).unwrap(), &[resource], is_wide, now)
+        table(kind_arg::find(name).unwrap(), &[resource], is_wide, now)
     }
 
     #[test]

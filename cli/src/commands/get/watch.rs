@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use torii_api::FeedChange;
+use torii_api::WatchChange;
 
-use crate::client::RestClient;
-use crate::commands::kind;
+use crate::commands::kind_arg;
 use crate::error::Failure;
 use crate::output::{print_on, written};
+use torii_client::RestClient;
 
-use super::{Get, OfKind, OutputFormat, Shape, Wanted};
+use super::{Get, GetTarget, OfKind, OutputFormat, Shape};
 
 /// Field of what is gone.
 const DELETED: &str = "deletedByRevision";
@@ -19,7 +19,7 @@ const DELETED: &str = "deletedByRevision";
 pub(super) async fn watch(
     client: &RestClient,
     get: &Get,
-    wanted: &Wanted,
+    wanted: &GetTarget,
     found: &[OfKind],
     from: u64,
 ) -> Result<(), Failure> {
@@ -29,7 +29,7 @@ pub(super) async fn watch(
         .flat_map(|(kind, resources)| {
             resources.iter().map(|resource| {
                 let text = |field: &str| resource[field].as_str().unwrap_or_default();
-                kind::title(kind, text("mesh"), text("name"))
+                kind_arg::title(kind, text("mesh"), text("name"))
             })
         })
         .collect();
@@ -38,8 +38,8 @@ pub(super) async fn watch(
             if !concerns(&change, get, wanted) {
                 return Ok(());
             }
-            let kind = kind::find(&change.r#type)?;
-            let title = kind::title(kind, &change.mesh, &change.name);
+            let kind = kind_arg::find(&change.r#type)?;
+            let title = kind_arg::title(kind, &change.mesh, &change.name);
             let what = match &change.resource {
                 None => {
                     known.remove(&title);
@@ -64,8 +64,8 @@ pub(super) async fn watch(
 }
 
 /// The changed resource; of one that is gone, what it was and which revision deleted it.
-fn document(change: FeedChange, revision: u64) -> Value {
-    let FeedChange {
+fn document(change: WatchChange, revision: u64) -> Value {
+    let WatchChange {
         r#type,
         mesh,
         name,
@@ -77,9 +77,9 @@ fn document(change: FeedChange, revision: u64) -> Value {
     })
 }
 
-fn concerns(change: &FeedChange, get: &Get, wanted: &Wanted) -> bool {
+fn concerns(change: &WatchChange, get: &Get, wanted: &GetTarget) -> bool {
     let named = match wanted {
-        Wanted::One(_, name) => *name == change.name,
+        GetTarget::One(_, name) => *name == change.name,
         _ => true,
     };
     named && (get.all_meshes || change.mesh.is_empty() || change.mesh == get.within.mesh())
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn programs_are_told_of_deletions_as_they_are_told_of_resources() {
-        let change = |resource| FeedChange {
+        let change = |resource| WatchChange {
             r#type: "Mesh".to_owned(),
             mesh: String::new(),
             name: "shop".to_owned(),

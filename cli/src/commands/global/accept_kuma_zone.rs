@@ -3,9 +3,9 @@
 use clap::Args;
 
 use crate::commands::connect;
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error};
+use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
 A zone of Kuma's needs private keys that one of Torii's does without. So once a zone was Torii's, nobody gets them by saying that

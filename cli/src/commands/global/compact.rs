@@ -4,9 +4,9 @@ use clap::Args;
 use torii_resource::Revision;
 
 use crate::commands::connect;
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error};
+use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
 A global keeps a window of past revisions (`torii global run --help`: --history-…): `torii get … --revision N` reads them,

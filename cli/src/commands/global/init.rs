@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use jiff::Timestamp;
-use torii_global::folder::{ClusterMember, is_node_name};
 use torii_global::init;
+use torii_global::node_dir::{ClusterMember, is_node_name};
 
-use crate::commands::way_in;
-use crate::context::{ConnectionFlags, ContextFile};
+use crate::commands::initial_context;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
+use torii_client::context::{ConnectionFlags, ContextFile};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -68,8 +68,12 @@ impl Init {
             let operator = init(&self.out, &self.nodes, Timestamp::now())
                 .map_err(|error| Failure::Other(error.to_string()))?;
             let port = torii_global::config::API_PORT;
-            let context =
-                way_in::context(&operator.addresses, port, &operator.ca_pem, &operator.token);
+            let context = initial_context::context(
+                &operator.addresses,
+                port,
+                &operator.ca_pem,
+                &operator.token,
+            );
             file.contexts.insert(name.clone(), context);
             file.current = Some(name.clone());
             Ok::<_, Failure>(name)
@@ -151,7 +155,7 @@ mod tests {
         let mut take = |asked| {
             let name = new_name(asked, Path::new("/tmp/cluster"), &file)?;
             file.contexts
-                .insert(name.clone(), crate::context::Context::default());
+                .insert(name.clone(), torii_client::context::Context::default());
             Some(name)
         };
         assert_eq!(take(None).as_deref(), Some("global"));

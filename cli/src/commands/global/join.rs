@@ -6,13 +6,13 @@ use std::path::Path;
 use http::Uri;
 use torii_auth::token::read_node;
 use torii_global::config::{API_PORT, GlobalConfig};
-use torii_global::folder::NodeFolder;
-use torii_global::members::join::{Newcomer, moved};
+use torii_global::members::join::{JoiningNode, moved};
+use torii_global::node_dir::NodeDir;
 use torii_runtime::clock;
 
-use crate::client::RestClient;
-use crate::context::{ControlPlaneTarget, HiddenText};
 use crate::error::Failure;
+use torii_client::RestClient;
+use torii_client::context::{ControlPlaneTarget, RedactedString};
 
 /// Makes the node's folder if it is to join and has none yet. One that has is where its newest invitation says.
 pub(super) async fn join(config: &mut GlobalConfig) -> Result<(), Failure> {
@@ -20,10 +20,10 @@ pub(super) async fn join(config: &mut GlobalConfig) -> Result<(), Failure> {
     let (Some(at), Some(file)) = (&config.join, &config.token_file) else {
         return Ok(());
     };
-    if NodeFolder::exists(&folder) {
+    if NodeDir::exists(&folder) {
         tracing::info!(folder = %folder.display(), "this node has a folder already: it does not join again");
         let token = std::fs::read_to_string(file).unwrap_or_default();
-        let known = NodeFolder::read(&folder).map_err(|error| Failure::Other(error.to_string()))?;
+        let known = NodeDir::read(&folder).map_err(|error| Failure::Other(error.to_string()))?;
         same_node(&token, &known.cluster.name, &config.data_dir)?;
         config.address = config
             .address
@@ -35,7 +35,7 @@ pub(super) async fn join(config: &mut GlobalConfig) -> Result<(), Failure> {
         source,
     })?;
     let other = |error: &dyn std::fmt::Display| Failure::Other(error.to_string());
-    let newcomer = Newcomer::new(&token).map_err(|error| other(&error))?;
+    let newcomer = JoiningNode::new(&token).map_err(|error| other(&error))?;
     let address = newcomer.address();
     if config.address.is_some_and(|given| given != address) {
         return Err(Failure::Usage(format!(
@@ -45,7 +45,7 @@ pub(super) async fn join(config: &mut GlobalConfig) -> Result<(), Failure> {
     let client = RestClient::new(&ControlPlaneTarget {
         addresses: vec![rest(at)?],
         ca: newcomer.ca().to_owned(),
-        token: Some(HiddenText::new(&token)),
+        token: Some(RedactedString::new(&token)),
         warnings: Vec::new(),
         origin: None,
     })?;

@@ -3,9 +3,9 @@
 use clap::Args;
 
 use crate::commands::connect;
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
+use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
 Everything that a node writes to its disk is encrypted with a key from the file `store.keys` in the node's folder; all

@@ -3,16 +3,16 @@
 use std::path::Path;
 
 use clap::{Args, Subcommand};
-use torii_global::folder::ClusterMember;
-use torii_global::members::document::{Invite, List};
+use torii_global::members::api_types::{JoinTokenRequest, MemberList};
+use torii_global::node_dir::ClusterMember;
 
 use crate::commands::connect;
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
-use crate::output::table::Grid;
-use crate::output::terminal::Tone;
+use crate::output::table::TextTable;
+use crate::output::terminal::TextStyle;
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
-use crate::span::Span;
+use torii_client::context::ConnectionFlags;
+use torii_runtime::duration::DurationArg;
 
 use super::init::member;
 
@@ -47,6 +47,7 @@ pub(super) struct Members {
 enum What {
     Add(Add),
     Remove(Remove),
+    #[command(alias = "transfer")]
     Transfer(Transfer),
 }
 
@@ -59,7 +60,7 @@ struct Add {
 
     /// How long the token is good, e.g. 30m
     #[arg(long, value_name = "TIME", default_value = "1h")]
-    valid_for: Span,
+    valid_for: DurationArg,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -119,7 +120,7 @@ impl Add {
     async fn run(self, terminal: Terminal) -> Result<(), Failure> {
         let client = connect(&self.connection, terminal)?;
         let ClusterMember { name, address } = self.node;
-        let invite = Invite {
+        let invite = JoinTokenRequest {
             name: name.clone(),
             address,
             valid_for: self.valid_for.to_go(),
@@ -137,8 +138,8 @@ impl Add {
     }
 }
 
-fn table(list: &List, paint: bool) -> String {
-    let mut grid = Grid::new(&["NAME", "ADDRESS", "ROLE", "REACHABLE", "BEHIND"], paint);
+fn table(list: &MemberList, paint: bool) -> String {
+    let mut grid = TextTable::new(&["NAME", "ADDRESS", "ROLE", "REACHABLE", "BEHIND"], paint);
     for member in &list.members {
         let role = match (member.leader, member.voter) {
             (true, _) => "leader",
@@ -146,9 +147,9 @@ fn table(list: &List, paint: bool) -> String {
             (false, false) => "learner",
         };
         let reachable = if member.reachable {
-            ("yes", Some(Tone::Good))
+            ("yes", Some(TextStyle::Good))
         } else {
-            ("no", Some(Tone::Bad))
+            ("no", Some(TextStyle::Bad))
         };
         let behind = member.behind.map(|entries| entries.to_string());
         grid.row([

@@ -1,11 +1,11 @@
 //! `torii global run`.
 
 use clap::Args;
-use torii_global::GlobalOperator;
+use torii_global::GlobalAdminCredentials;
 use torii_global::config::GlobalFlags;
 
-use crate::commands::serving::{ServingFlags, ended};
-use crate::commands::way_in;
+use crate::commands::initial_context;
+use crate::commands::server_flags::{ServerFlags, ended};
 use crate::error::{Exit, Failure};
 
 use super::join::join;
@@ -28,7 +28,7 @@ pub(super) struct Run {
     flags: GlobalFlags,
 
     #[command(flatten)]
-    serving: ServingFlags,
+    serving: ServerFlags,
 }
 
 impl Run {
@@ -40,10 +40,14 @@ impl Run {
             .map_err(|error| Failure::Usage(error.to_string()))?;
         join(&mut config).await?;
         let (data_dir, port) = (config.data_dir.clone(), config.api_port);
-        let first_start = |operator: &GlobalOperator| {
-            let context =
-                way_in::context(&operator.addresses, port, &operator.ca_pem, &operator.token);
-            way_in::leave(&data_dir, self.serving.context_file, "global", &context);
+        let first_start = |operator: &GlobalAdminCredentials| {
+            let context = initial_context::context(
+                &operator.addresses,
+                port,
+                &operator.ca_pem,
+                &operator.token,
+            );
+            initial_context::leave(&data_dir, self.serving.context_file, "global", &context);
         };
         torii_global::run(config, shutdown.clone(), first_start)
             .await

@@ -7,18 +7,18 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
-use torii_api::issued::Token;
-use torii_global::restore::{Installation, Installed, next_token};
+use torii_api::tokens::token_records::TokenRecord;
+use torii_global::restore::{RestoreCommitRequest, RestoreResponse, next_token};
 use torii_resource::Revision;
 use torii_store::backup::{Backup, Header};
 use torii_store::{StoreKeyError, StoreKeys};
 
-use crate::client::{ClientError, RestClient};
 use crate::commands::connect;
-use crate::context::{ConnectionFlags, ContextFile, HiddenText};
 use crate::error::{Exit, Failure};
 use crate::output::progress::Progress;
 use crate::output::{Terminal, error, print};
+use torii_client::context::{ConnectionFlags, ContextFile, RedactedString};
+use torii_client::{ClientError, RestClient};
 
 /// Bytes of resources that travel in one part of a restore, about.
 const PART: usize = 1 << 20;
@@ -163,14 +163,14 @@ impl Restore {
                 describe(&backup.header).trim_end()
             )));
         }
-        let present = client.credential().map(HiddenText::expose);
+        let present = client.credential().map(RedactedString::expose);
         let token = next_token(&backup, present, Timestamp::now()).map_err(|error| {
             let file = self.file.display();
             Failure::Other(format!(
                 "{file}: nobody could log in after a restore: {error}; restore another backup"
             ))
         })?;
-        let token = token.as_deref().map(HiddenText::new);
+        let token = token.as_deref().map(RedactedString::new);
         let Header {
             revision, epoch, ..
         } = backup.header;
@@ -179,13 +179,13 @@ impl Restore {
         progress.step("sending the backup");
         let parts = send(&client, number, backup).await?;
         progress.step("replacing everything");
-        let installation = Installation {
+        let installation = RestoreCommitRequest {
             parts,
             revision,
             epoch,
             token: token
                 .as_ref()
-                .and_then(|token| Token::of_admin(token.expose(), "")),
+                .and_then(|token| TokenRecord::of_admin(token.expose(), "")),
         };
         let installed = install(&client, number, &installation, token.as_ref()).await?;
         progress.done();
@@ -198,7 +198,7 @@ impl Restore {
     }
 
     /// Puts the new token where the old one was, or shows it: without it nobody gets in.
-    fn hand_over(&self, token: &HiddenText, terminal: Terminal) -> Result<(), Failure> {
+    fn hand_over(&self, token: &RedactedString, terminal: Terminal) -> Result<(), Failure> {
         let ConnectionFlags { context, .. } = &self.connection;
         let reason = if self.connection.has_token() {
             "the token that you gave is not good any more".to_owned()
@@ -239,9 +239,9 @@ async fn send(client: &RestClient, number: u64, backup: Backup) -> Result<u32, F
 async fn install(
     client: &RestClient,
     number: u64,
-    installation: &Installation,
-    token: Option<&HiddenText>,
-) -> Result<Installed, ClientError> {
+    installation: &RestoreCommitRequest,
+    token: Option<&RedactedString>,
+) -> Result<RestoreResponse, ClientError> {
     let answer = client.install(number, installation).await;
     let Some(token) = token else { return answer };
     if answer.as_ref().is_err_and(|error| !error.may_be_done()) {
@@ -252,7 +252,7 @@ async fn install(
     loop {
         match client.status().await {
             Ok(status) => {
-                return Ok(answer.unwrap_or(Installed {
+                return Ok(answer.unwrap_or(RestoreResponse {
                     revision: Revision(status.revision),
                     epoch: status.epoch,
                 }));

@@ -3,10 +3,10 @@
 use clap::Args;
 use torii_mesh::ProxyId;
 
-use crate::commands::{connect, proxy};
-use crate::context::ConnectionFlags;
+use crate::commands::{connect, proxy_arg};
 use crate::error::{Exit, Failure};
 use crate::output::{DataFormat, Terminal, print_document};
+use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -22,7 +22,7 @@ says that). While the global is away, ask the zone itself, with --context ZONE."
 #[command(after_help = EXAMPLES)]
 pub(super) struct Proxy {
     /// Dataplane of the proxy
-    #[arg(value_name = "MESH/NAME", value_parser = proxy::parse)]
+    #[arg(value_name = "MESH/NAME", value_parser = proxy_arg::parse)]
     proxy: ProxyId,
 
     /// Show its Envoy configuration, which is what there is to show

@@ -4,9 +4,9 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use clap::{Args, ValueEnum};
 use ipnet::{IpNet, Ipv4Net};
-use torii_redirect::{
-    Concern, LocalMachine, PortSpan, Questions, Redirection, Spared, SparedUsers, check, install,
-    led_to_the_proxy, name_servers, user_id,
+use torii_transparent_proxy::{
+    DnsRedirect, ExcludedUids, Exclusions, HostInfo, PortRange, PreflightWarning, RedirectConfig,
+    check, install, led_to_the_proxy, name_servers, user_id,
 };
 
 use crate::error::{Exit, Failure};
@@ -73,10 +73,10 @@ pub(super) struct TransparentProxy {
 
     /// Ports of this machine that are reached directly, besides 22 and Torii's own
     #[arg(long, value_name = "PORTS", value_delimiter = ',')]
-    exclude_inbound_ports: Vec<PortSpan>,
+    exclude_inbound_ports: Vec<PortRange>,
 
     /// Spare no ports but those that are named here: for a pod, whose port 22 is an application's
-    #[arg(long)]
+    #[arg(long, alias = "all-inbound-ports")]
     all_inbound_ports: bool,
 
     /// Addresses and networks that reach this machine directly
@@ -85,7 +85,7 @@ pub(super) struct TransparentProxy {
 
     /// Ports elsewhere that applications reach directly; names of the mesh go through the proxy at every port
     #[arg(long, value_name = "PORTS", value_delimiter = ',')]
-    exclude_outbound_ports: Vec<PortSpan>,
+    exclude_outbound_ports: Vec<PortRange>,
 
     /// Addresses and networks that applications reach directly
     #[arg(long, value_name = "NETWORKS", value_delimiter = ',', value_parser = network)]
@@ -93,7 +93,7 @@ pub(super) struct TransparentProxy {
 
     /// Users who reach ports directly, e.g. tcp:443,8000-8100:1000-1005 or udp:53:101 (repeatable)
     #[arg(long, value_name = "PROTOCOL:PORTS:USERS")]
-    exclude_outbound_ports_for_uids: Vec<SparedUsers>,
+    exclude_outbound_ports_for_uids: Vec<ExcludedUids>,
 
     /// IPv4 alone, or IPv6 too
     #[arg(long, value_name = "MODE", value_enum, default_value = "dualstack")]
@@ -113,7 +113,7 @@ pub(super) struct TransparentProxy {
 
     /// Addresses that the zone gives to names: what `torii zone run --vip-range` was told
     #[arg(
-        long,
+        long, alias = "vip-range",
         value_name = "NETWORK",
         value_delimiter = ',',
         default_values_t = [IpNet::V4(NAMES)]
@@ -129,14 +129,14 @@ enum Families {
 
 impl TransparentProxy {
     pub(super) fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let machine = LocalMachine::look();
+        let machine = HostInfo::look();
         let redirection = self.redirection(&machine)?;
         let concerns = check(&redirection, &machine);
         for concern in &concerns {
             match concern {
-                Concern::Advice(advice) => error::warn(advice, terminal),
-                Concern::Obstacle(reason) if self.dry_run => error::warn(reason, terminal),
-                Concern::Obstacle(_) => {}
+                PreflightWarning::Advice(advice) => error::warn(advice, terminal),
+                PreflightWarning::Obstacle(reason) if self.dry_run => error::warn(reason, terminal),
+                PreflightWarning::Obstacle(_) => {}
             }
         }
         if self.dry_run {
@@ -144,8 +144,8 @@ impl TransparentProxy {
             return Ok(Exit::Success);
         }
         let obstacles = concerns.into_iter().filter_map(|concern| match concern {
-            Concern::Obstacle(reason) => Some(reason),
-            Concern::Advice(_) => None,
+            PreflightWarning::Obstacle(reason) => Some(reason),
+            PreflightWarning::Advice(_) => None,
         });
         let obstacles: Vec<String> = obstacles.collect();
         if !obstacles.is_empty() {
@@ -165,7 +165,7 @@ impl TransparentProxy {
         Ok(Exit::Success)
     }
 
-    fn redirection(&self, machine: &LocalMachine) -> Result<Redirection, Failure> {
+    fn redirection(&self, machine: &HostInfo) -> Result<RedirectConfig, Failure> {
         let proxy = user_id(&self.user).ok_or_else(|| {
             Failure::Other(format!(
                 "nothing is installed: this machine has no user {:?} for the proxy to run as; make one (`useradd --system \
@@ -176,19 +176,19 @@ impl TransparentProxy {
         let mut inbound_ports = if self.all_inbound_ports {
             Vec::new()
         } else {
-            torii_redirect::port_spans(OWN_PORTS)
+            torii_transparent_proxy::port_spans(OWN_PORTS)
                 .map_err(|error| Failure::Other(error.to_string()))?
         };
         inbound_ports.extend(&self.exclude_inbound_ports);
-        Ok(Redirection {
+        Ok(RedirectConfig {
             proxy,
             inbound: self.redirect_inbound.then_some(self.redirect_inbound_port),
             outbound: self.redirect_outbound_port,
             dns: self.redirect_dns_port,
             questions: match (self.redirect_all_dns_traffic, self.redirect_dns) {
-                (true, _) => Questions::All,
-                (false, true) => Questions::Own,
-                (false, false) => Questions::None,
+                (true, _) => DnsRedirect::All,
+                (false, true) => DnsRedirect::Own,
+                (false, false) => DnsRedirect::None,
             },
             servers: led_to_the_proxy(&name_servers())
                 .iter()
@@ -197,7 +197,7 @@ impl TransparentProxy {
             open: !self.fail_closed,
             ipv6: machine.ipv6 && self.ip_family_mode == Families::Dualstack,
             virtual_addresses: virtual_addresses(&self.vip_range),
-            spared: Spared {
+            spared: Exclusions {
                 inbound_ports,
                 inbound_sources: self.exclude_inbound_ips.clone(),
                 outbound_ports: self.exclude_outbound_ports.clone(),
@@ -241,10 +241,10 @@ mod tests {
         let spared = |more: &[&str]| {
             let words = ["torii", "--user=5678", "--exclude-inbound-ports=9902"];
             let words = Words::parse_from(words.iter().chain(more));
-            let redirection = words.install.redirection(&LocalMachine::look());
+            let redirection = words.install.redirection(&HostInfo::look());
             redirection.ok().unwrap().spared.inbound_ports
         };
-        let spans = |text: &str| torii_redirect::port_spans(text).unwrap();
+        let spans = |text: &str| torii_transparent_proxy::port_spans(text).unwrap();
         assert_eq!(spared(&[]), spans(&format!("{OWN_PORTS},9902")));
         assert_eq!(spared(&["--all-inbound-ports"]), spans("9902"));
     }

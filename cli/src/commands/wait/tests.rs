@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use torii_api::status::ReportedRejection;
+use torii_api_types::status::ReportedRejection;
 
-use crate::context::ControlPlaneTarget;
-use crate::testing::{Fake, StubReply};
+use torii_client::context::ControlPlaneTarget;
+use torii_testing::stub_server::{Fake, StubReply};
 
 use super::*;
 
@@ -47,20 +47,20 @@ fn with(mut zone: ReportedZone, severity: Severity) -> ReportedZone {
     zone
 }
 
-fn receipt(zones: Vec<ReportedZone>) -> Receipt {
-    Receipt {
+fn receipt(zones: Vec<ReportedZone>) -> PropagationStatus {
+    PropagationStatus {
         revision: 42,
         epoch: 1,
         zones,
-        ..Receipt::default()
+        ..PropagationStatus::default()
     }
 }
 
-fn outcome(before: Vec<ReportedZone>, after: Vec<ReportedZone>, purpose: Aim) -> Outcome {
-    let span = Span(Duration::from_secs(30));
-    let before = Before {
+fn outcome(before: Vec<ReportedZone>, after: Vec<ReportedZone>, purpose: WaitGoal) -> Outcome {
+    let span = DurationArg(Duration::from_secs(30));
+    let before = Baseline {
         zones: before,
-        ..Before::default()
+        ..Baseline::default()
     };
     Outcome::of(&receipt(after), &before, purpose, span, false)
 }
@@ -90,7 +90,7 @@ fn each_line_of_the_table_of_exit_codes() {
         kind: "kuma".to_owned(),
         ..west(true)
     };
-    let serve = Aim::Serve;
+    let serve = WaitGoal::Serve;
     let dead = |severity| {
         let mut zone = with(served(), severity);
         "10.0.0.1:80 takes no connections".clone_into(&mut zone.problems[0].reason);
@@ -143,7 +143,7 @@ fn each_line_of_the_table_of_exit_codes() {
             "nothing is left, on purpose",
             vec![served()],
             vec![idle()],
-            Aim::Remove,
+            WaitGoal::Remove,
             0,
             "idle",
         ),
@@ -151,7 +151,7 @@ fn each_line_of_the_table_of_exit_codes() {
             "a listener is left out, for its last route was deleted",
             vec![served()],
             vec![with(served(), Severity::Outage)],
-            Aim::Remove,
+            WaitGoal::Remove,
             0,
             "Outage",
         ),
@@ -264,7 +264,7 @@ fn each_line_of_the_table_of_exit_codes() {
 
 #[test]
 fn only_who_serves_is_said_to() {
-    let text = |after| outcome(vec![], after, Aim::Serve).success(42);
+    let text = |after| outcome(vec![], after, WaitGoal::Serve).success(42);
     assert_eq!(
         text(vec![served()]),
         "revision 42 is served by: east default/a\n"
@@ -275,15 +275,15 @@ fn only_who_serves_is_said_to() {
 
 #[test]
 fn a_revision_that_nobody_has_told_of_is_not_served() {
-    let waited = Waited {
+    let waited = WaitResult {
         revision: 42,
-        span: Span(Duration::from_secs(30)),
+        span: DurationArg(Duration::from_secs(30)),
         paint: false,
-        before: Before::default(),
+        before: Baseline::default(),
         news: Vec::new(),
         receipt: None,
     };
-    let ended = waited.finish(Aim::Serve, false);
+    let ended = waited.finish(WaitGoal::Serve, false);
     assert_eq!(ended.unwrap_err().exit().code(), 3);
 }
 
@@ -313,7 +313,7 @@ fn what_is_missing_and_what_was_rejected_is_said() {
             vec![proxy("default/d", ProxyState::Unknown)],
         ),
     ];
-    let outcome = outcome(Vec::new(), after, Aim::Serve);
+    let outcome = outcome(Vec::new(), after, WaitGoal::Serve);
     insta::assert_snapshot!(outcome.failures.join("\n"), @r"
     rejected: zone east, default/a: its Envoy rejected RouteConfiguration edge-gateway:HTTP:8080 of revision 42: no such cluster
     not served: zone east, default/b is pending after 30s (sent 42, acknowledged 41)
@@ -328,9 +328,9 @@ fn what_is_missing_and_what_was_rejected_is_said() {
 
 #[test]
 fn what_was_known_before_a_change_is_no_news() {
-    let before = Before {
+    let before = Baseline {
         problems: vec![problem(Severity::Degraded)],
-        ..Before::default()
+        ..Baseline::default()
     };
     let ended = problem(Severity::Notice);
     let now = vec![problem(Severity::Degraded), ended.clone()];
@@ -349,10 +349,10 @@ async fn a_change_that_nobody_tells_of_is_stored_all_the_same() {
         warnings: Vec::new(),
         origin: None,
     });
-    let span = Span(Duration::from_secs(30));
-    let (before, terminal) = (Before::default(), Terminal::detect());
+    let span = DurationArg(Duration::from_secs(30));
+    let (before, terminal) = (Baseline::default(), Terminal::detect());
     let waited = wait(&client.unwrap(), 42, before, span, terminal).await;
-    let ended = waited.finish(Aim::Serve, false);
+    let ended = waited.finish(WaitGoal::Serve, false);
     assert_eq!(ended.unwrap_err().exit().code(), 3);
 }
 
@@ -372,7 +372,7 @@ async fn a_zone_is_not_asked_to_write_what_it_cannot_wait_for() {
         warnings: Vec::new(),
         origin: None,
     });
-    let failure = Before::ask(&client.unwrap()).await.unwrap_err();
+    let failure = Baseline::ask(&client.unwrap()).await.unwrap_err();
     assert_eq!(failure.exit().code(), 2);
     assert!(failure.to_string().contains("zone east"), "{failure}");
 }

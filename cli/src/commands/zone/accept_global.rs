@@ -2,11 +2,11 @@
 
 use clap::Args;
 
-use crate::client::ClientError;
 use crate::commands::connect;
-use crate::context::ConnectionFlags;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error};
+use torii_client::ClientError;
+use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
 A zone remembers which global it has followed and up to which revision. It refuses another global, and one that is older

@@ -1,11 +1,11 @@
 //! `torii zone run`.
 
 use clap::Args;
-use torii_zone::ZoneOperator;
+use torii_zone::ZoneAdminCredentials;
 use torii_zone::config::ZoneFlags;
 
-use crate::commands::serving::{ServingFlags, ended};
-use crate::commands::way_in;
+use crate::commands::initial_context;
+use crate::commands::server_flags::{ServerFlags, ended};
 use crate::error::{Exit, Failure};
 
 const EXAMPLES: &str = "\
@@ -26,7 +26,7 @@ pub(super) struct Run {
     flags: ZoneFlags,
 
     #[command(flatten)]
-    serving: ServingFlags,
+    serving: ServerFlags,
 }
 
 impl Run {
@@ -37,14 +37,14 @@ impl Run {
             .resolve()
             .map_err(|error| Failure::Usage(error.to_string()))?;
         let data_dir = config.data_dir.clone();
-        let known = |operator: &ZoneOperator| {
-            let context = way_in::context(
+        let known = |operator: &ZoneAdminCredentials| {
+            let context = initial_context::context(
                 &[operator.address],
                 operator.port,
                 &operator.ca_pem,
                 &operator.token,
             );
-            way_in::leave(
+            initial_context::leave(
                 &data_dir,
                 self.serving.context_file,
                 &operator.zone,

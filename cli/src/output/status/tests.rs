@@ -1,6 +1,6 @@
 //! Whole outputs, as people see them.
 
-use torii_api::status::{ReportedProblem, ReportedProxy, ReportedRejection, Severity};
+use torii_api_types::status::{ReportedProblem, ReportedProxy, ReportedRejection, Severity};
 
 use super::*;
 

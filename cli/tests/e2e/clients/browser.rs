@@ -3,7 +3,7 @@
 use std::process::Stdio;
 
 use tokio::process::Command;
-use torii_cli::playground::wait_until;
+use torii_local::wait_until;
 
 use super::facts::Fact;
 use super::stage::Stage;

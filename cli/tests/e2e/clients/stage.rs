@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use tempfile::TempDir;
-use torii_cli::playground::Site;
+use torii_local::Playground;
 
 use super::client::tools;
 use super::line;
@@ -22,7 +22,7 @@ const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/clients");
 
 /// The site, and what clients find at home.
 pub(super) struct Stage {
-    site: Site,
+    site: Playground,
     /// The web site whose pages browsers visit.
     pub(super) shop: Web,
     home: TempDir,
@@ -35,7 +35,7 @@ impl Stage {
         let mut options = with_envoy()?.nodes(1).zones(&["east"]);
         options.apps = false;
         options.zone_arguments = zone_arguments.iter().map(ToString::to_string).collect();
-        let site = Site::start(options).await.unwrap();
+        let site = Playground::start(options).await.unwrap();
         let address = site.layout().zone_address(0);
         let at = |port| SocketAddr::from((address, port));
         let shop = Web::start("shop", at(7001)).await;

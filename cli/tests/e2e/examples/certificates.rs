@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 
 use super::reader::Reader;
 use super::tls::Connection;
@@ -62,7 +62,7 @@ async fn new_connections_get_the_new_certificate_and_no_request_fails(
 
 async fn a_bad_certificate_is_told_and_the_last_good_one_stays(
     gateway: SocketAddr,
-    site: &Site,
+    site: &Playground,
     reader: &Reader,
 ) {
     let good = Connection::open(gateway, BLOG).await.unwrap();
@@ -107,7 +107,7 @@ async fn a_bad_certificate_is_told_and_the_last_good_one_stays(
 
 async fn certificates_may_be_in_the_listener_itself(
     gateway: SocketAddr,
-    site: &Site,
+    site: &Playground,
     reader: &Reader,
 ) {
     let script = "sh deploy/examples/certificate.sh";

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 
 use super::reader::Reader;
 use super::{end, site};
@@ -27,7 +27,7 @@ async fn listeners_of_every_protocol_serve_as_the_examples_say() {
 }
 
 /// After "external-service".
-async fn a_partner_is_trusted_by_its_own_certificate_only(site: &Site, reader: &Reader) {
+async fn a_partner_is_trusted_by_its_own_certificate_only(site: &Playground, reader: &Reader) {
     let gateway = format!("{}:8080", site.layout().zone_address(0));
     let answers = async |path: &str| {
         let ask = format!("curl -s -o /dev/null -w '%{{http_code}}' http://{gateway}/{path}");
@@ -57,7 +57,7 @@ async fn a_partner_is_trusted_by_its_own_certificate_only(site: &Site, reader: &
     assert_eq!(answers("secure/partner").await, "200");
 }
 
-async fn no_more_connections_than_allowed(site: &Site, reader: &mut Reader) {
+async fn no_more_connections_than_allowed(site: &Playground, reader: &mut Reader) {
     reader.follow("connection-limit").await;
     let gateway = SocketAddr::from((site.layout().zone_address(0), 8082));
     // The request of the example has ended, but Envoy may not have counted that yet.

@@ -1,6 +1,6 @@
 //! Examples that change the rules of a machine: each gets one of its own, which only root can have.
 
-use torii_cli::playground::Site;
+use torii_local::Playground;
 
 use super::end;
 use super::reader::Reader;
@@ -19,7 +19,7 @@ async fn applications_and_nginx_ask_for_services_by_name() {
         }
         return;
     }
-    let site = Site::start(options.nodes(1).without_gateways().zones(&["east"]));
+    let site = Playground::start(options.nodes(1).without_gateways().zones(&["east"]));
     let site = site.await.unwrap();
     let mut reader = Reader::new(&site, &envoy);
     reader.can_become_others();

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use torii_api::status::ProxyState;
-use torii_cli::playground::{Site, wait_until};
+use torii_api_types::status::ProxyState;
+use torii_local::{Playground, wait_until};
 
 use super::backend::Witness;
 use super::reader::Reader;
@@ -70,7 +70,7 @@ async fn applications_reach_services_gateways_of_other_meshes_and_what_is_outsid
 }
 
 /// Their own name as Host, and the end of a gRPC call.
-async fn services_outside_get_through_the_egress_what_they_need(site: &Site) {
+async fn services_outside_get_through_the_egress_what_they_need(site: &Playground) {
     let address = site.layout().zone_address(0);
     backend::grpc(SocketAddr::from((address, 5153))).await;
     // Only a host name is written into requests.
@@ -97,7 +97,7 @@ async fn services_outside_get_through_the_egress_what_they_need(site: &Site) {
     assert_eq!(protocols::greet(gateway, "/by.Egress/Greet").await, "0");
 }
 
-async fn requests_go_through_while_certificates_are_renewed(site: &Site) {
+async fn requests_go_through_while_certificates_are_renewed(site: &Playground) {
     let sidecar = SocketAddr::from((site.layout().zone_address(0), 5111));
     let mut shown = Vec::new();
     let renewals = async {
@@ -114,7 +114,7 @@ async fn requests_go_through_while_certificates_are_renewed(site: &Site) {
         .expect("two more certificates");
 }
 
-async fn requests_go_through_while_the_zone_is_away(site: &Site) {
+async fn requests_go_through_while_the_zone_is_away(site: &Playground) {
     let zone = &site.zone("east").unwrap().control_plane;
     zone.stop().await;
     for _ in 0..20 {
@@ -137,7 +137,7 @@ async fn requests_go_through_while_the_zone_is_away(site: &Site) {
     .unwrap();
 }
 
-async fn permissions_are_followed_again(site: &Site, reader: &Reader) {
+async fn permissions_are_followed_again(site: &Playground, reader: &Reader) {
     reader
         .run("torii delete --mesh secure trafficpermission gateway-to-vault --wait")
         .await;
@@ -153,7 +153,7 @@ async fn permissions_are_followed_again(site: &Site, reader: &Reader) {
 }
 
 /// A request through the gateway, which must be answered 200.
-async fn ask(site: &Site) -> Result<(), String> {
+async fn ask(site: &Playground) -> Result<(), String> {
     let url = format!("http://{}:8090/", site.layout().zone_address(0));
     let answer = site.probe().get(&url, None).await?;
     match answer.status.as_u16() {

@@ -8,7 +8,7 @@ use std::process::Stdio;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
-use torii_cli::playground::{Layout, Site, wait_until};
+use torii_local::{Layout, Playground, wait_until};
 
 use crate::{DEADLINE, binary};
 
@@ -25,7 +25,7 @@ pub(super) struct Reader {
 
 impl Reader {
     /// The examples have the demo's addresses, which become the site's.
-    pub(super) fn new(site: &Site, envoy: &Path) -> Self {
+    pub(super) fn new(site: &Playground, envoy: &Path) -> Self {
         let home = tempfile::tempdir().unwrap();
         for folder in ["bin", "tmp"] {
             fs::create_dir(home.path().join(folder)).unwrap();

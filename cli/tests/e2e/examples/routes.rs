@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 
 use super::backend::Witness;
 use super::reader::Reader;
@@ -30,7 +30,7 @@ async fn requests_are_matched_changed_and_shared_out_as_the_examples_say() {
     end(site, reader).await;
 }
 
-async fn every_request_is_copied(site: &Site, reader: &mut Reader) {
+async fn every_request_is_copied(site: &Playground, reader: &mut Reader) {
     let address = site.layout().zone_address(0);
     let shadow = Witness::start(SocketAddr::from((address, 5104))).await;
     reader.follow("mirror").await;
@@ -44,7 +44,7 @@ async fn every_request_is_copied(site: &Site, reader: &mut Reader) {
     .unwrap();
 }
 
-async fn weights_are_shares(site: &Site, reader: &mut Reader) {
+async fn weights_are_shares(site: &Playground, reader: &mut Reader) {
     reader.follow("weights").await;
     let mut second = 0;
     for _ in 0..300 {

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use tokio::net::TcpStream;
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 
 use super::end;
 use super::reader::Reader;
@@ -15,7 +15,7 @@ const ANSWER: &str = "ledger, from a hidden zone";
 async fn a_zone_without_an_open_port_is_reached_and_comes_back_by_itself() {
     let Some(options) = with_envoy() else { return };
     let envoy = options.envoy.clone().unwrap();
-    let site = Site::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
+    let site = Playground::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
     let site = site.await.unwrap();
     let mut reader = Reader::new(&site, &envoy);
     reader.follow("tunnel").await;
@@ -64,7 +64,7 @@ async fn a_zone_without_an_open_port_is_reached_and_comes_back_by_itself() {
     end(site, reader).await;
 }
 
-async fn answers(site: &Site, what: &str) {
+async fn answers(site: &Playground, what: &str) {
     let gateway = SocketAddr::from((site.layout().zone_address(0), 8097));
     wait_until(what, DEADLINE, || async {
         // A worker that has no tunnel yet answers nothing: all have to have one.
@@ -78,7 +78,7 @@ async fn answers(site: &Site, what: &str) {
     .unwrap();
 }
 
-async fn fails(site: &Site, what: &str) {
+async fn fails(site: &Playground, what: &str) {
     let gateway = SocketAddr::from((site.layout().zone_address(0), 8097));
     wait_until(what, DEADLINE, || async {
         let said = ask(site, gateway).await;
@@ -89,7 +89,7 @@ async fn fails(site: &Site, what: &str) {
 }
 
 /// Sends a request through the gateway, and returns the body of the answer if that is 200.
-async fn ask(site: &Site, gateway: SocketAddr) -> Result<String, String> {
+async fn ask(site: &Playground, gateway: SocketAddr) -> Result<String, String> {
     let url = format!("http://{gateway}/");
     let answer = site.probe().get(&url, None).await?;
     match answer.status.as_u16() {

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 
 use super::end;
 use super::reader::Reader;
@@ -10,10 +10,10 @@ use crate::returns::are_back;
 use crate::{DEADLINE, with_envoy};
 
 /// Two zones, and somebody who has done what the example says.
-async fn two_zones() -> Option<(Site, Reader)> {
+async fn two_zones() -> Option<(Playground, Reader)> {
     let options = with_envoy()?;
     let envoy = options.envoy.clone().unwrap();
-    let site = Site::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
+    let site = Playground::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
     let site = site.await.unwrap();
     let mut reader = Reader::new(&site, &envoy);
     reader.follow("zones").await;
@@ -33,7 +33,7 @@ async fn a_service_of_another_zone_answers_as_long_as_a_way_leads_to_it() {
 }
 
 /// East gets an instance of its own, and loses it again.
-async fn the_own_zone_comes_first(site: &Site, reader: &mut Reader) {
+async fn the_own_zone_comes_first(site: &Playground, reader: &mut Reader) {
     let [east, west] = [0, 1].map(|zone| site.layout().zone_address(zone));
     let app = format!("torii demo-app --say east --address {east}:5142");
     reader.start(&app).await;
@@ -59,7 +59,7 @@ async fn the_own_zone_comes_first(site: &Site, reader: &mut Reader) {
     says(site, "the other zone answers", "orders from west").await;
 }
 
-async fn one_of_two_ingresses_dies(site: &Site, reader: &mut Reader) {
+async fn one_of_two_ingresses_dies(site: &Playground, reader: &mut Reader) {
     let proxies = "deploy/examples/zones/proxies";
     reader
         .run(&format!(
@@ -76,7 +76,7 @@ async fn one_of_two_ingresses_dies(site: &Site, reader: &mut Reader) {
 }
 
 /// The mesh wants an egress: without one nobody leaves the zone.
-async fn there_is_one_way_out(site: &Site, reader: &mut Reader) {
+async fn there_is_one_way_out(site: &Playground, reader: &mut Reader) {
     let mesh = reader.file("deploy/examples/zones/mesh.yaml");
     let mesh = std::fs::read_to_string(mesh).unwrap();
     let mesh = mesh.replace("routing:\n", "routing:\n  zoneEgress: true\n");
@@ -103,7 +103,7 @@ async fn there_is_one_way_out(site: &Site, reader: &mut Reader) {
     .await;
 }
 
-async fn the_global_is_gone(site: &Site) {
+async fn the_global_is_gone(site: &Playground) {
     site.global(0).unwrap().stop().await;
     let zone = &site.zone("east").unwrap().control_plane;
     zone.stop().await;
@@ -115,7 +115,7 @@ async fn the_global_is_gone(site: &Site) {
 }
 
 /// Starts a proxy of a zone.
-async fn run(site: &Site, reader: &mut Reader, zone: &str, file: &str, token: &str) {
+async fn run(site: &Playground, reader: &mut Reader, zone: &str, file: &str, token: &str) {
     let index = site.zone(zone).unwrap().index;
     let address = site.layout().zone_address(index);
     let ca = site.layout().zone_ca(zone);
@@ -129,7 +129,7 @@ async fn run(site: &Site, reader: &mut Reader, zone: &str, file: &str, token: &s
 }
 
 /// Waits until an ingress of the zone west says that it leads to something, or to nothing.
-async fn announces(site: &Site, name: &str, anything: bool) {
+async fn announces(site: &Playground, name: &str, anything: bool) {
     let what = format!("ingress {name} leads somewhere: {anything}");
     wait_until(&what, DEADLINE, || async {
         let asked = ["get", "zoneingress", name, "-o", "json"];
@@ -143,7 +143,7 @@ async fn announces(site: &Site, name: &str, anything: bool) {
     .unwrap();
 }
 
-async fn says(site: &Site, what: &str, expected: &str) {
+async fn says(site: &Playground, what: &str, expected: &str) {
     wait_until(what, DEADLINE, || async {
         let said = ask(site).await?;
         (said == expected).then_some(()).ok_or(said)
@@ -153,7 +153,7 @@ async fn says(site: &Site, what: &str, expected: &str) {
 }
 
 /// A request through the gateway of the zone east, which must be answered 200: what is said.
-async fn ask(site: &Site) -> Result<String, String> {
+async fn ask(site: &Playground) -> Result<String, String> {
     let gateway = SocketAddr::from((site.layout().zone_address(0), 8095));
     let answer = site
         .probe()

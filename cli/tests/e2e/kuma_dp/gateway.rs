@@ -1,6 +1,6 @@
 //! A real Envoy, started from the bootstrap that a kuma-dp 2.13.9 gets: state of the world, not delta.
 
-use torii_cli::playground::{Site, route_with_header, wait_until};
+use torii_local::{Playground, route_with_header, wait_until};
 
 use super::{PROXY, RECORDING, ZONE, fetch, sidecar, site, start, token};
 use crate::backends::says;
@@ -9,7 +9,7 @@ use crate::recorded::lines;
 use crate::{DEADLINE, with_envoy};
 
 /// Waits until the gateway's answers have this header.
-async fn served(site: &Site, value: &str) {
+async fn served(site: &Playground, value: &str) {
     let what = format!("the gateway answers with {value:?}");
     wait_until(&what, DEADLINE, || async {
         let answer = site.ask(ZONE, "/").await?;

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Request, Streaming};
-use torii_cli::playground::{Site, route_with_header};
+use torii_local::{Playground, route_with_header};
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::listener::v3::Listener;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
@@ -113,7 +113,7 @@ fn ack(names: &[String], response: &DiscoveryResponse) -> DiscoveryRequest {
     }
 }
 
-async fn connect(site: &Site) -> Channel {
+async fn connect(site: &Playground) -> Channel {
     let address = site.layout().zone_address(0);
     let ca = std::fs::read(site.layout().zone_ca(ZONE)).unwrap();
     let tls = ClientTlsConfig::new()
@@ -131,7 +131,7 @@ async fn connect(site: &Site) -> Channel {
 }
 
 /// The recorded requests of one stream, in order; the Dataplane in the node is this site's.
-fn requests(events: &[Value], site: &Site, recording: &[Value]) -> Vec<DiscoveryRequest> {
+fn requests(events: &[Value], site: &Playground, recording: &[Value]) -> Vec<DiscoveryRequest> {
     let stream = messages(events, METHOD, "client->server").next().unwrap()["stream"].clone();
     let events: Vec<Value> = events
         .iter()
@@ -351,9 +351,9 @@ async fn the_recorded_envoy_is_answered_as_it_needs_at_start_on_a_change_and_aft
 }
 
 /// The zone says that the proxy has everything.
-async fn acknowledged(site: &Site) {
-    use torii_api::status::ProxyState;
-    use torii_cli::playground::wait_until;
+async fn acknowledged(site: &Playground) {
+    use torii_api_types::status::ProxyState;
+    use torii_local::wait_until;
 
     wait_until("the proxy has acknowledged", DEADLINE, || async {
         let status = site

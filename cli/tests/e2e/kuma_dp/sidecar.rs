@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, UdpSocket};
-use torii_cli::playground::{Site, wait_until};
+use torii_local::{Playground, wait_until};
 
 use super::{ZONE, fetch_with, request, start};
 use crate::DEADLINE;
@@ -19,7 +19,11 @@ const NO_ERROR: u8 = 0;
 const NO_SUCH_NAME: u8 = 3;
 
 /// Starts one on a site that stands, and has it do both.
-pub(super) async fn probes_and_answers_for_names(envoy: &Path, site: &Site, recording: &[Value]) {
+pub(super) async fn probes_and_answers_for_names(
+    envoy: &Path,
+    site: &Playground,
+    recording: &[Value],
+) {
     let address = site.layout().zone_address(0);
     // These are not at the site's own addresses, so they are the site's own ports.
     let [admin, inbound, outbound, dns] = [1, 2, 3, 4].map(|port| site.layout().admin_port(port));
@@ -79,7 +83,7 @@ pub(super) async fn probes_and_answers_for_names(envoy: &Path, site: &Site, reco
 }
 
 /// Waits until the zone says so of the inbound, in the words of every version of Kuma.
-async fn is_ready(site: &Site, ready: bool) {
+async fn is_ready(site: &Playground, ready: bool) {
     let what = format!("the inbound is ready: {ready}");
     wait_until(&what, DEADLINE, || async {
         let words = ["get", "dataplane", NAME, "-o", "json"];

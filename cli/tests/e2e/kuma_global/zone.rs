@@ -6,10 +6,10 @@ use std::process::{Output, Stdio};
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, Command};
-use torii_api::status::Status;
-use torii_cli::client::RestClient;
-use torii_cli::context::{ConnectionFlags, ControlPlaneTarget};
-use torii_cli::playground::{Site, wait_until};
+use torii_api_types::status::Status;
+use torii_client::RestClient;
+use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
+use torii_local::{Playground, wait_until};
 use torii_resource::registry;
 
 use super::ZONE;
@@ -40,7 +40,7 @@ fn command(context: &PathBuf) -> Command {
 
 impl Zone {
     /// Starts one at the address of the site's first zone, in the site's folder.
-    pub(crate) async fn start(site: &Site, global: &Global) -> Self {
+    pub(crate) async fn start(site: &Playground, global: &Global) -> Self {
         let layout = site.layout();
         let (data, log) = (layout.data_dir(ZONE), layout.log(ZONE));
         let context = data.join("context.yaml");

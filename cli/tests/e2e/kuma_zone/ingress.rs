@@ -8,7 +8,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tonic::Streaming;
-use torii_cli::playground::{Site, route, wait_until};
+use torii_local::{Playground, route, wait_until};
 use torii_proto::envoy::config::core::v3::ControlPlane;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
@@ -32,7 +32,7 @@ async fn an_ingress_of_kumas_and_ours_lead_into_each_others_zones() {
     let Some(options) = with_envoy() else { return };
     let mut options = options.nodes(1).zones(&[OURS]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
-    let site = Site::start(options).await.unwrap();
+    let site = Playground::start(options).await.unwrap();
     let route = route().replace(APPLICATION, "ledger");
     site.apply(&format!("{MESH}\n---\n{route}")).await.unwrap();
     let subscription = DeltaDiscoveryRequest {
@@ -74,7 +74,7 @@ async fn first_record(ingress: &TcpListener) -> Vec<u8> {
 
 /// Tells the global of Kuma's ingress when it asks. Returns both ends of the stream, which stays open while they are kept.
 async fn announce(
-    site: &Site,
+    site: &Playground,
     address: Ipv4Addr,
 ) -> (
     mpsc::Sender<DeltaDiscoveryResponse>,
@@ -162,7 +162,7 @@ fn kumas_ingress(address: Ipv4Addr) -> Resource {
 }
 
 /// Starts an ingress in our zone, and waits until Kuma's zone knows what it leads to. Its own it must never get back.
-async fn ours_arrives(site: &Site, zone: &mut Zone) {
+async fn ours_arrives(site: &Playground, zone: &mut Zone) {
     let address = site.layout().zone_address(0);
     let document = format!(
         "type: ZoneIngress\nname: ours\nnetworking: {{address: {address}, port: 10001, advertisedAddress: 192.0.2.7, \

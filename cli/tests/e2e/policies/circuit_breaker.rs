@@ -1,6 +1,6 @@
 //! CircuitBreaker: what is refused to spare a service, and which instance is left out.
 
-use torii_cli::playground::{ProbeAnswer, wait_until};
+use torii_local::{ProbeResponse, wait_until};
 
 use super::stage::{SERVICE, Stage};
 use crate::DEADLINE;
@@ -30,7 +30,7 @@ pub(super) async fn what_would_be_too_much_for_a_service_is_refused(stage: &Stag
     stage.delete("circuitbreaker", "demo-app").await;
 }
 
-fn is_refused(answer: &ProbeAnswer) {
+fn is_refused(answer: &ProbeResponse) {
     assert_eq!(answer.status.as_u16(), 503, "{answer:?}");
     assert_eq!(answer.header("x-envoy-overloaded"), "true");
 }

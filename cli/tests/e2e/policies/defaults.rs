@@ -10,7 +10,7 @@ use http::Method;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use torii_cli::playground::wait_until;
+use torii_local::wait_until;
 
 use super::stage::{SERVICE, Stage};
 use super::timeout::Deaf;
@@ -104,7 +104,7 @@ pub(super) async fn slow_work_is_done_once_unless_the_policy_says_when(stage: &S
 /// Requests that wait as long polls or WebSockets do: more than the 1,024 that Envoy allows by itself, and Kuma's policies.
 pub(super) async fn many_who_wait_shut_nobody_out(stage: &Stage) {
     const MANY: usize = 1_100;
-    torii_runtime::files::raise_limit();
+    torii_runtime::fd_limit::raise_limit();
     let gateway = SocketAddr::from((stage.address(), 8080));
     let mut waiting = JoinSet::new();
     for _ in 0..MANY {

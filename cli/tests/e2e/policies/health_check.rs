@@ -1,6 +1,6 @@
 //! HealthCheck: what an instance sees of it, and what happens to one that fails.
 
-use torii_cli::playground::wait_until;
+use torii_local::wait_until;
 
 use super::backend::Backend;
 use super::stage::{SERVICE, Stage};

@@ -1,6 +1,6 @@
 //! Choice of the policy that governs. Each one injects a status of its own, so that answers say which it was.
 
-use torii_cli::playground::{gateway, wait_until};
+use torii_local::{gateway, wait_until};
 
 use super::stage::{SERVICE, Stage, route};
 use crate::DEADLINE;

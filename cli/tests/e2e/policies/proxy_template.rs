@@ -1,6 +1,6 @@
 //! ProxyTemplate: what it changes, what it cannot, and its import.
 
-use torii_cli::playground::wait_until;
+use torii_local::wait_until;
 
 use super::stage::{Stage, changed};
 use crate::DEADLINE;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use http::{HeaderName, Method, Request};
 use http_body_util::Empty;
-use torii_cli::playground::{HttpProbe, ProbeAnswer, Site, gateway, wait_until};
+use torii_local::{HttpProbe, Playground, ProbeResponse, gateway, wait_until};
 
 use super::backend::Backend;
 use crate::{DEADLINE, with_envoy};
@@ -18,7 +18,7 @@ const HOST: &str = "foo.example.com";
 
 /// A site with a gateway in each zone, and the instance of the demo's service in the first one.
 pub(super) struct Stage {
-    pub(super) site: Site,
+    pub(super) site: Playground,
     pub(super) app: Backend,
 }
 
@@ -26,7 +26,7 @@ impl Stage {
     pub(super) async fn start(zones: &[&str]) -> Option<Self> {
         let mut options = with_envoy()?.nodes(1).zones(zones);
         options.apps = false;
-        let site = Site::start(options).await.unwrap();
+        let site = Playground::start(options).await.unwrap();
         let address = SocketAddr::from((site.layout().zone_address(0), 5000));
         let stage = Self {
             app: Backend::start(address).await,
@@ -114,7 +114,7 @@ impl Stage {
     }
 
     /// An answer through the first zone's gateway.
-    pub(super) async fn ask(&self, path: &str) -> ProbeAnswer {
+    pub(super) async fn ask(&self, path: &str) -> ProbeResponse {
         self.send(&Method::GET, path, &[]).await.unwrap()
     }
 
@@ -123,7 +123,7 @@ impl Stage {
         method: &Method,
         path: &str,
         headers: &[(HeaderName, &str)],
-    ) -> Result<ProbeAnswer, String> {
+    ) -> Result<ProbeResponse, String> {
         send(
             self.site.probe(),
             self.address(),
@@ -141,7 +141,7 @@ impl Stage {
         zone: usize,
         port: u16,
         path: &str,
-    ) -> Result<ProbeAnswer, String> {
+    ) -> Result<ProbeResponse, String> {
         let address = self.site.layout().zone_address(zone);
         send(self.site.probe(), address, port, &Method::GET, path, &[]).await
     }
@@ -206,7 +206,7 @@ pub(super) async fn send(
     method: &Method,
     path: &str,
     headers: &[(HeaderName, &str)],
-) -> Result<ProbeAnswer, String> {
+) -> Result<ProbeResponse, String> {
     let mut request = Request::builder()
         .method(method)
         .uri(format!("http://{address}:{port}{path}"))

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use tokio::net::{TcpSocket, TcpStream};
-use torii_cli::playground::wait_until;
+use torii_local::wait_until;
 
 use super::stage::{SERVICE, Stage};
 use crate::DEADLINE;

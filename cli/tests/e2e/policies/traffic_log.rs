@@ -7,7 +7,7 @@ use http::Method;
 use http::header::USER_AGENT;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::TcpListener;
-use torii_cli::playground::wait_until;
+use torii_local::wait_until;
 
 use super::stage::{SERVICE, Stage, TCP_PORT, changed};
 use crate::DEADLINE;

@@ -1,6 +1,6 @@
 //! TrafficTrace: collectors in the test get spans.
 
-use torii_cli::playground::wait_until;
+use torii_local::wait_until;
 
 use super::backend::Backend;
 use super::stage::Stage;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use torii_cli::playground::{gateway, route_with_header, wait_until};
+use torii_local::{gateway, route_with_header, wait_until};
 
 use super::stage::{SERVICE, Stage, TCP_PORT, route};
 use crate::DEADLINE;

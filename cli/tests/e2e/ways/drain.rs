@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use torii_cli::playground::{Server, wait_until};
+use torii_local::{Server, wait_until};
 
 use super::World;
 use crate::DEADLINE;

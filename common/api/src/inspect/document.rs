@@ -3,9 +3,9 @@
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 use torii_resource::Resource;
-use torii_resource::private::PrivateKeys;
+use torii_resource::redact::RedactionMode;
 
-use crate::show;
+use crate::resources::redact;
 
 /// Fields of a document's metadata; all others are of its spec.
 const META: [&str; 6] = [
@@ -19,7 +19,7 @@ const META: [&str; 6] = [
 
 /// A resource's metadata under the type of its overview, its spec in a field of its own, and its insight, if there is one.
 pub(super) fn overview(resource: &Resource, field: &str, insight: Option<Value>) -> Value {
-    let Value::Object(mut fields) = show::universal(resource, PrivateKeys::Masked) else {
+    let Value::Object(mut fields) = redact::universal(resource, RedactionMode::Masked) else {
         return Value::Null;
     };
     let mut document = meta(&mut fields);
@@ -51,7 +51,7 @@ pub(super) fn insight(kind: &str, mesh: &Resource, name: &str) -> Map<String, Va
 
 /// A resource without its spec.
 pub(super) fn metadata(resource: &Resource) -> Value {
-    match show::universal(resource, PrivateKeys::Masked) {
+    match redact::universal(resource, RedactionMode::Masked) {
         Value::Object(mut fields) => meta(&mut fields).into(),
         other => other,
     }

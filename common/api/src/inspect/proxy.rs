@@ -10,7 +10,7 @@ use torii_resource::meta::label;
 use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_store::View;
 
-use crate::status::{ProxyState, ReportedProxy, ReportedZone};
+use torii_api_types::status::{ProxyState, ReportedProxy, ReportedZone};
 
 use super::document::{self, Health, time};
 use super::gateway::Gateways;

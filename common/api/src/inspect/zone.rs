@@ -5,7 +5,7 @@ use torii_resource::ResourceKey;
 use torii_resource::kinds::Zone as ZoneKind;
 use torii_store::View;
 
-use crate::status::ReportedZone;
+use torii_api_types::status::ReportedZone;
 
 use super::document::{self, time};
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use serde_json::json;
-use torii_api::{Companions, PlannedWrite, Problem};
+use torii_api::{AdmissionHooks, PlannedWrite, Problem};
 use torii_resource::Kind as _;
 use torii_resource::kinds::{Mesh, Secret};
-use torii_store::{Change, Expect, Op};
+use torii_store::{Change, KeyPrecondition, Op};
 
 use crate::rig::{Answer, Rig, empty, request};
 
@@ -166,7 +166,7 @@ async fn a_key_that_is_there_twice_is_told_and_the_last_value_stored() {
 /// Gives a new mesh a secret, as the global gives it a signing key.
 struct Key;
 
-impl Companions for Key {
+impl AdmissionHooks for Key {
     fn companions(&self, write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
         if write.resource.key.kind.as_str() != Mesh::DESCRIPTOR.name {
             return Ok(Vec::new());
@@ -177,7 +177,7 @@ impl Companions for Key {
         }
         Ok(vec![Change {
             key: secret.key,
-            expect: Expect::Absent,
+            expect: KeyPrecondition::Absent,
             op: Op::Put {
                 labels: secret.labels,
                 spec: secret.spec,

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use torii_api::inspect::{Observed, Observer, routes};
-use torii_api::status::{ProxyState, ReportedProxy, ReportedZone};
+use torii_api::inspect::{InsightSnapshot, InsightSource, routes};
+use torii_api_types::status::{ProxyState, ReportedProxy, ReportedZone};
 use torii_resource::format::universal;
-use torii_resource::policy::Side;
+use torii_resource::policy::AttachmentPoint;
 use torii_resource::registry::KINDS;
 use torii_resource::{Resource, Stamp};
 
@@ -27,7 +27,7 @@ const POLICIES: [&str; 7] = [
 /// The recorded site: a gateway in each of two connected zones.
 struct Site;
 
-impl Observed for Site {
+impl InsightSnapshot for Site {
     fn zones(&self) -> Vec<ReportedZone> {
         let zone = |name: &str| ReportedZone {
             name: name.to_owned(),
@@ -90,7 +90,7 @@ async fn kumactl_inspect_finds_the_facts_that_its_kuma_gave() {
     for command in lines(folder.join("kumactl/get.jsonl")) {
         before.extend(command["http"].as_array().unwrap().iter().cloned());
     }
-    let own = routes().with(Observer(Arc::new(Site)));
+    let own = routes().with(InsightSource(Arc::new(Site)));
     let rig = Rig::global().await.with_routes(own);
     seed(&rig, &before, "global").await;
     for command in lines(folder.join("kumactl/apply.jsonl")) {
@@ -151,7 +151,7 @@ async fn kumactl_inspect_finds_the_facts_that_its_kuma_gave() {
 /// A global whose zone has this gateway.
 struct Lost(ReportedZone);
 
-impl Observed for Lost {
+impl InsightSnapshot for Lost {
     fn zones(&self) -> Vec<ReportedZone> {
         vec![self.0.clone()]
     }
@@ -181,7 +181,7 @@ async fn nobody_is_online_of_whom_nothing_is_heard() {
             proxies: vec![gateway("east", state)],
             ..ReportedZone::default()
         };
-        let own = routes().with(Observer(Arc::new(Lost(zone))));
+        let own = routes().with(InsightSource(Arc::new(Lost(zone))));
         let rig = Rig::zone().await.with_routes(own);
         let mut document = dataplane.clone();
         document["type"] = "Dataplane".into();
@@ -217,7 +217,7 @@ async fn a_proxy_that_has_gone_was_connected_until_then_and_not_in_1970() {
         proxies: vec![gone],
         ..ReportedZone::default()
     };
-    let own = routes().with(Observer(Arc::new(Lost(zone))));
+    let own = routes().with(InsightSource(Arc::new(Lost(zone))));
     let rig = Rig::global().await.with_routes(own);
     let proxy = "{type: Dataplane, mesh: default, name: gw-east, labels: {kuma.io/zone: east}, networking: {address: 10.0.0.4}}";
     store(&rig, proxy).await;
@@ -272,7 +272,7 @@ async fn store(rig: &Rig, text: &str) {
 
 async fn inspected() -> Rig {
     let rig = Rig::global().await;
-    let rig = rig.with_routes(routes().with(Observer(Arc::new(Site))));
+    let rig = rig.with_routes(routes().with(InsightSource(Arc::new(Site))));
     store(&rig, PROXIES).await;
     rig
 }
@@ -325,10 +325,10 @@ async fn every_kind_of_policies_is_shown_at_the_proxies_that_it_governs() {
             .collect();
         for side in policy.governs {
             let proxies: &[&str] = match side {
-                Side::Listener => &["gateway"],
-                Side::Sidecar => &["asking", "asked"],
-                Side::Client => &["asking"],
-                Side::Gateway | Side::External => continue,
+                AttachmentPoint::Listener => &["gateway"],
+                AttachmentPoint::Sidecar => &["asking", "asked"],
+                AttachmentPoint::Client => &["asking"],
+                AttachmentPoint::Gateway | AttachmentPoint::External => continue,
             };
             assert!(
                 proxies.iter().any(|proxy| shown.contains(proxy)),

@@ -7,19 +7,19 @@
     reason = "everything here is a test"
 )]
 
+mod admin_socket;
+mod authz;
 mod batch;
 mod crud;
 mod input;
 mod inspect;
-mod machine;
+mod lockout;
+mod maintenance;
 mod owners;
 mod pages;
 mod private;
 mod replay;
 mod rig;
-mod rights;
 mod tokens;
 mod undo;
-mod upkeep;
 mod watch;
-mod way_in;

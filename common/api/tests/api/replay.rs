@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde_json::{Map, Value};
-use torii_api::{After, Companions, PlannedWrite, Problem};
+use torii_api::{AdmissionHooks, PlannedWrite, Problem, ProjectedState};
 use torii_resource::format::{self, ReadOptions};
 use torii_resource::{Access, Resource, ResourceKey, Stamp, registry};
 use torii_store::Change;
@@ -27,12 +27,12 @@ pub(crate) fn lines(file: PathBuf) -> Vec<Value> {
 /// Companions of the recorded global: a connected zone is not deleted.
 struct Connected;
 
-impl Companions for Connected {
+impl AdmissionHooks for Connected {
     fn companions(&self, _write: &PlannedWrite<'_>) -> Result<Vec<Change>, Problem> {
         Ok(Vec::new())
     }
 
-    fn before_delete(&self, key: &ResourceKey, _after: &After<'_>) -> Result<(), Problem> {
+    fn before_delete(&self, key: &ResourceKey, _after: &ProjectedState<'_>) -> Result<(), Problem> {
         if key.kind.as_str() == "Zone" && key.name == "east" {
             return Err(Problem::invalid_field(
                 "Could not delete a resource",

@@ -9,12 +9,12 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, Request, StatusCode, header};
 use http_body_util::BodyExt as _;
 use serde_json::Value;
-use torii_api::{About, Api, Companions, Routes, TokenKeys, router, router_with};
-use torii_auth::{Claims, Family, KeyRing, SigningKey, UserClaims, ZoneClaims};
+use torii_api::{AdmissionHooks, Api, Routes, ServerInfo, TokenKeys, router, router_with};
+use torii_auth::{Claims, KeyRing, SigningKey, TokenFamily, UserClaims, ZoneClaims};
 use torii_proto::kuma::system::v1alpha1 as proto;
 use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
 use torii_resource::{Kind, Mode, Resource, ResourceKey};
-use torii_store::{Change, Expect, Op, Proposal, Store, StoreConfig};
+use torii_store::{Change, KeyPrecondition, Op, Proposal, Store, StoreConfig};
 use tower::ServiceExt as _;
 
 /// A resource with an empty spec.
@@ -76,16 +76,16 @@ impl Rig {
     }
 
     /// A global that adds something to writes.
-    pub(crate) async fn with_companions(companions: Arc<dyn Companions>) -> Self {
+    pub(crate) async fn with_companions(companions: Arc<dyn AdmissionHooks>) -> Self {
         Self::new(Mode::Global, Some(companions)).await
     }
 
-    async fn new(mode: Mode, companions: Option<Arc<dyn Companions>>) -> Self {
+    async fn new(mode: Mode, companions: Option<Arc<dyn AdmissionHooks>>) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(StoreConfig::single("test", folder.path()), None)
             .await
             .unwrap();
-        let about = About::this_process("test-host");
+        let about = ServerInfo::this_process("test-host");
         let keys = TokenKeys::of(&store);
         let mut api = Api::new(store, mode.clone(), keys, about).over_plain_http();
         if let Some(companions) = companions {
@@ -123,7 +123,7 @@ impl Rig {
         let labels = labels.iter().copied();
         let put = |resource: Resource| Change {
             key: resource.key,
-            expect: Expect::Any,
+            expect: KeyPrecondition::Any,
             op: Op::Put {
                 labels: resource.labels.into_iter().chain(labels.clone()).collect(),
                 spec: resource.spec,
@@ -141,7 +141,7 @@ impl Rig {
     pub(crate) async fn remove(&self, key: &ResourceKey) {
         let change = Change {
             key: key.clone(),
-            expect: Expect::Any,
+            expect: KeyPrecondition::Any,
             op: Op::Delete,
         };
         let proposal = Proposal {
@@ -234,10 +234,10 @@ pub(crate) fn request(
 /// Keys are slow to make: one for all tests and families, as the secrets that hold it.
 static KEYS: LazyLock<Vec<Resource>> = LazyLock::new(|| {
     let pem = SigningKey::generate().unwrap().to_pem().unwrap();
-    let mesh = Family::Dataplane {
+    let mesh = TokenFamily::Dataplane {
         mesh: "default".into(),
     };
-    [Family::User, Family::Zone, mesh]
+    [TokenFamily::User, TokenFamily::Zone, mesh]
         .iter()
         .map(|family| {
             let key = family.signing_key(1);
@@ -245,8 +245,10 @@ static KEYS: LazyLock<Vec<Resource>> = LazyLock::new(|| {
                 data: Some(pem.clone().into_bytes()),
             };
             match family {
-                Family::Dataplane { mesh } => Resource::new::<Secret>(mesh, &key.name, &spec),
-                Family::User | Family::Zone => Resource::new::<GlobalSecret>("", &key.name, &spec),
+                TokenFamily::Dataplane { mesh } => Resource::new::<Secret>(mesh, &key.name, &spec),
+                TokenFamily::User | TokenFamily::Zone => {
+                    Resource::new::<GlobalSecret>("", &key.name, &spec)
+                }
             }
         })
         .collect()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use torii_auth::token::{id, issue, verify_dataplane, verify_user, verify_zone};
-use torii_auth::{DataplaneClaims, Family, NodeClaims, SigningKey, UserClaims};
+use torii_auth::{DataplaneClaims, NodeClaims, SigningKey, TokenFamily, UserClaims};
 use torii_proto::kuma::system::v1alpha1 as proto;
 use torii_resource::Resource;
 use torii_resource::kinds::{GlobalSecret, Secret};
@@ -123,7 +123,7 @@ async fn a_key_is_in_force_and_out_of_it_as_soon_as_its_write_is_answered() {
     };
     let hour = Duration::from_secs(3600);
     for serial in 2..6 {
-        let name = Family::User.signing_key(serial).name;
+        let name = TokenFamily::User.signing_key(serial).name;
         let token = issue(&UserClaims::admin(), &key, serial, Timestamp::now(), hour).unwrap();
         let bearer = format!("Bearer {token}");
         let call = || request("GET", "/meshes", None, &[("authorization", &bearer)]);
@@ -206,10 +206,10 @@ async fn tokens_of_zones_and_data_planes_are_revoked_by_name_or_by_kind() {
         assert_eq!(answer.status, status, "{body}: {}", answer.text());
     }
     let keys = rig.api.keys.load();
-    let mesh = Family::Dataplane {
+    let mesh = TokenFamily::Dataplane {
         mesh: "default".into(),
     };
-    assert!(keys.is_revoked(&Family::Zone, &zone));
+    assert!(keys.is_revoked(&TokenFamily::Zone, &zone));
     assert!(keys.is_revoked(&mesh, &dataplane));
     assert!(keys.is_revoked(&mesh, "made-elsewhere"));
 }
@@ -230,7 +230,7 @@ async fn a_new_key_signs_at_once_and_the_old_one_still_verifies() {
     );
     assert_eq!(rig.get("/").await.status, 200);
     let keys = rig.api.keys.load();
-    assert_eq!(keys.signing_key(&Family::User).unwrap().0, 2);
+    assert_eq!(keys.signing_key(&TokenFamily::User).unwrap().0, 2);
 
     // Users are of no mesh, whatever a program says.
     let body = r#"{"kind":"user","mesh":"default"}"#;
@@ -242,7 +242,7 @@ async fn a_new_key_signs_at_once_and_the_old_one_still_verifies() {
 #[tokio::test]
 async fn a_zone_that_has_public_keys_only_signs_for_itself() {
     let rig = Rig::zone().await;
-    let family = Family::Dataplane {
+    let family = TokenFamily::Dataplane {
         mesh: "default".into(),
     };
     // What its global sends in the place of the private key.
@@ -325,7 +325,7 @@ async fn names_that_a_terminal_would_obey_and_tokens_for_centuries_are_refused()
 #[tokio::test]
 async fn a_zone_that_revokes_a_token_itself_still_hears_of_those_that_the_global_revokes() {
     let rig = Rig::zone().await;
-    let mesh = Family::Dataplane {
+    let mesh = TokenFamily::Dataplane {
         mesh: "default".to_owned(),
     };
     let revoke = r#"{"ids": ["here"], "kind": "dataplane", "mesh": "default"}"#;

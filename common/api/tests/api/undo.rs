@@ -1,6 +1,6 @@
 //! `POST /torii/undo/…`: what people have written comes back, and nobody gets in by it.
 
-use torii_auth::Family;
+use torii_auth::TokenFamily;
 use torii_auth::token::id;
 use torii_proto::kuma::system::v1alpha1 as proto;
 use torii_resource::Resource;
@@ -46,7 +46,7 @@ async fn a_range_is_undone_around_tokens_and_a_revoked_one_stays_revoked() {
 async fn a_mesh_that_comes_back_has_the_keys_that_its_proxies_know() {
     let rig = Rig::global().await;
     assert_eq!(rig.put("/meshes/m", MESH).await.status, 201);
-    let key = Family::Dataplane {
+    let key = TokenFamily::Dataplane {
         mesh: "m".to_owned(),
     }
     .signing_key(1);

@@ -142,12 +142,12 @@ async fn a_feed_ends_when_its_token_is_revoked_or_ends_or_its_key_is_gone() {
     let revoked = reader();
     let ends = feed(&rig, &revoked).await;
     let id = torii_auth::token::id(&revoked).unwrap();
-    let list = torii_auth::Family::User.revocations().name;
+    let list = torii_auth::TokenFamily::User.revocations().name;
     rig.store(secret(&list, id), &[]).await;
     ends.await;
 
     let key = torii_auth::SigningKey::generate().unwrap();
-    let name = torii_auth::Family::User.signing_key(7).name;
+    let name = torii_auth::TokenFamily::User.signing_key(7).name;
     rig.store(secret(&name, key.to_pem().unwrap()), &[]).await;
     let issue = |seconds| {
         let claims = torii_auth::UserClaims::admin();
@@ -157,7 +157,8 @@ async fn a_feed_ends_when_its_token_is_revoked_or_ends_or_its_key_is_gone() {
     feed(&rig, &issue(2)).await.await;
 
     let ends = feed(&rig, &issue(3600)).await;
-    rig.remove(&torii_auth::Family::User.signing_key(7)).await;
+    rig.remove(&torii_auth::TokenFamily::User.signing_key(7))
+        .await;
     ends.await;
 
     rig.put(PATH, GATEWAY).await;
@@ -190,7 +191,7 @@ async fn a_request_is_not_done_whose_token_is_revoked_before_all_of_it_is_there(
     *request.body_mut() = Body::from_stream(body);
     let revoked = async {
         has_begun.await.unwrap();
-        let list = torii_auth::Family::User.revocations().name;
+        let list = torii_auth::TokenFamily::User.revocations().name;
         let id = torii_auth::token::id(&token).unwrap();
         rig.store(secret(&list, id), &[]).await;
         go_on.send(()).unwrap();

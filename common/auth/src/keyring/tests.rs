@@ -36,10 +36,10 @@ fn the_highest_serial_signs_and_all_verify() {
         named("user-token-signing-key-9", &old),
     ];
     let ring = KeyRing::from_resources(&resources);
-    let (serial, key) = ring.signing_key(&Family::User).unwrap();
+    let (serial, key) = ring.signing_key(&TokenFamily::User).unwrap();
     assert_eq!(serial, 10);
     assert_eq!(key.to_pem().unwrap(), new.to_pem().unwrap());
-    assert!(same(ring.public_key(&Family::User, 9).unwrap(), &old));
+    assert!(same(ring.public_key(&TokenFamily::User, 9).unwrap(), &old));
     assert!(ring.problems().count() == 0);
 }
 
@@ -55,7 +55,10 @@ fn of_two_names_with_one_serial_the_canonical_wins_in_any_order() {
     ];
     for _ in 0..2 {
         let ring = KeyRing::from_resources(&resources);
-        assert!(same(ring.public_key(&Family::User, 2).unwrap(), &plain));
+        assert!(same(
+            ring.public_key(&TokenFamily::User, 2).unwrap(),
+            &plain
+        ));
         resources.reverse();
     }
 }
@@ -63,11 +66,14 @@ fn of_two_names_with_one_serial_the_canonical_wins_in_any_order() {
 #[test]
 fn a_zone_verifies_with_public_keys_and_cannot_sign() {
     let key = SigningKey::generate().unwrap();
-    let public = Family::Zone.public_key(1).unwrap();
+    let public = TokenFamily::Zone.public_key(1).unwrap();
     let resources = [resource(&public, key.public_pem().unwrap().as_bytes())];
     let ring = KeyRing::from_resources(&resources);
-    assert!(same(ring.public_key(&Family::Zone, 1).unwrap(), &key));
-    let error = ring.signing_key(&Family::Zone).unwrap_err().to_string();
+    assert!(same(ring.public_key(&TokenFamily::Zone, 1).unwrap(), &key));
+    let error = ring
+        .signing_key(&TokenFamily::Zone)
+        .unwrap_err()
+        .to_string();
     assert_eq!(
         error,
         "there is no signing key with KID 1. GlobalSecret of name \"zone-token-signing-key-1\" is not found. \
@@ -77,7 +83,7 @@ fn a_zone_verifies_with_public_keys_and_cannot_sign() {
 
 #[test]
 fn the_words_about_a_missing_mesh_key_are_kumas() {
-    let family = Family::Dataplane {
+    let family = TokenFamily::Dataplane {
         mesh: "nomesh".to_owned(),
     };
     // recordings/kumactl/generate.jsonl
@@ -94,13 +100,13 @@ fn the_words_about_a_missing_mesh_key_are_kumas() {
 #[test]
 fn a_bad_secret_is_a_problem_and_the_others_work() {
     let key = SigningKey::generate().unwrap();
-    let bad = Family::User.signing_key(2);
+    let bad = TokenFamily::User.signing_key(2);
     let resources = [
         resource(&bad, b"hush"),
         named("user-token-signing-key-1", &key),
     ];
     let ring = KeyRing::from_resources(&resources);
-    assert_eq!(ring.signing_key(&Family::User).unwrap().0, 1);
+    assert_eq!(ring.signing_key(&TokenFamily::User).unwrap().0, 1);
     let problem = ring.problems().next().unwrap().to_string();
     assert!(
         problem.contains("user-token-signing-key-2") && !problem.contains("hush"),
@@ -111,13 +117,13 @@ fn a_bad_secret_is_a_problem_and_the_others_work() {
 #[test]
 fn revocation_lists_are_read_with_blanks_and_newlines() {
     let resources = [resource(
-        &Family::Zone.revocations(),
+        &TokenFamily::Zone.revocations(),
         b"one, two\n,three\n\n",
     )];
     let ring = KeyRing::from_resources(&resources);
     for id in ["one", "two", "three"] {
-        assert!(ring.is_revoked(&Family::Zone, id), "{id}");
-        assert!(!ring.is_revoked(&Family::User, id), "{id}");
+        assert!(ring.is_revoked(&TokenFamily::Zone, id), "{id}");
+        assert!(!ring.is_revoked(&TokenFamily::User, id), "{id}");
     }
-    assert!(!ring.is_revoked(&Family::Zone, ""));
+    assert!(!ring.is_revoked(&TokenFamily::Zone, ""));
 }

@@ -4,8 +4,8 @@ use rsa::pkcs8::{EncodePrivateKey as _, EncodePublicKey as _};
 
 use super::*;
 
-fn dataplane(mesh: &str) -> Family {
-    Family::Dataplane {
+fn dataplane(mesh: &str) -> TokenFamily {
+    TokenFamily::Dataplane {
         mesh: mesh.to_owned(),
     }
 }
@@ -73,15 +73,15 @@ fn a_short_key_is_refused() {
 #[test]
 fn secrets_have_kumas_names() {
     assert_eq!(
-        Family::User.signing_key(1).to_string(),
+        TokenFamily::User.signing_key(1).to_string(),
         "GlobalSecret user-token-signing-key-1"
     );
     assert_eq!(
-        Family::Zone.signing_key(2).to_string(),
+        TokenFamily::Zone.signing_key(2).to_string(),
         "GlobalSecret zone-token-signing-key-2"
     );
     assert_eq!(
-        Family::Zone.public_key(2).unwrap().to_string(),
+        TokenFamily::Zone.public_key(2).unwrap().to_string(),
         "GlobalSecret zone-token-signing-public-key-2"
     );
     assert_eq!(
@@ -93,43 +93,43 @@ fn secrets_have_kumas_names() {
         "Secret default/dataplane-token-signing-public-key-default-1"
     );
     assert_eq!(
-        Family::User.revocations().to_string(),
+        TokenFamily::User.revocations().to_string(),
         "GlobalSecret user-token-revocations"
     );
     assert_eq!(
         dataplane("demo").revocations().to_string(),
         "Secret demo/dataplane-token-revocations-demo"
     );
-    assert_eq!(Family::User.public_key(1), None);
+    assert_eq!(TokenFamily::User.public_key(1), None);
 }
 
 #[test]
 fn a_resource_is_known_by_its_name_and_serials_by_their_value() {
-    let global = |name| Family::of_resource(&ResourceKey::of::<GlobalSecret>("", name));
-    let secret = |name| Family::of_resource(&ResourceKey::of::<Secret>("default", name));
+    let global = |name| TokenFamily::of_resource(&ResourceKey::of::<GlobalSecret>("", name));
+    let secret = |name| TokenFamily::of_resource(&ResourceKey::of::<Secret>("default", name));
     assert_eq!(
         global("user-token-signing-key-0002"),
-        Some((Family::User, Role::Signing(2)))
+        Some((TokenFamily::User, KeySecretRole::Signing(2)))
     );
     assert_eq!(
         global("zone-token-signing-key"),
-        Some((Family::Zone, Role::Signing(0)))
+        Some((TokenFamily::Zone, KeySecretRole::Signing(0)))
     );
     assert_eq!(
         global("zone-token-signing-key-new"),
-        Some((Family::Zone, Role::Signing(0)))
+        Some((TokenFamily::Zone, KeySecretRole::Signing(0)))
     );
     assert_eq!(
         global("zone-token-signing-public-key-3"),
-        Some((Family::Zone, Role::Public(3)))
+        Some((TokenFamily::Zone, KeySecretRole::Public(3)))
     );
     assert_eq!(
         global("zone-token-revocations"),
-        Some((Family::Zone, Role::Revocations))
+        Some((TokenFamily::Zone, KeySecretRole::Revocations))
     );
     assert_eq!(
         secret("dataplane-token-signing-key-default-1"),
-        Some((dataplane("default"), Role::Signing(1)))
+        Some((dataplane("default"), KeySecretRole::Signing(1)))
     );
     for name in [
         "admin-user-token",
@@ -147,7 +147,7 @@ fn a_resource_is_known_by_its_name_and_serials_by_their_value() {
         assert_eq!(secret(name), None, "{name}");
     }
     assert_eq!(
-        Family::of_resource(&ResourceKey::new("Mesh", "", "user-token-signing-key-1")),
+        TokenFamily::of_resource(&ResourceKey::new("Mesh", "", "user-token-signing-key-1")),
         None
     );
 }

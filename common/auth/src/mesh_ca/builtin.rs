@@ -20,14 +20,14 @@ use crate::tls::key_from_pem;
 
 /// Certificate and key of a new authority, as its two Secrets hold them.
 #[derive(Clone)]
-pub struct Pair {
+pub struct CaKeyPair {
     /// PEM `CERTIFICATE`.
     pub certificate_pem: String,
     /// PEM `RSA PRIVATE KEY`.
     pub key_pem: String,
 }
 
-impl fmt::Debug for Pair {
+impl fmt::Debug for CaKeyPair {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Pair(…)")
     }
@@ -42,7 +42,7 @@ pub fn make(
     bits: u32,
     lifetime: Duration,
     now: Timestamp,
-) -> Result<Pair, MeshCaError> {
+) -> Result<CaKeyPair, MeshCaError> {
     let bits = usize::try_from(bits).map_err(make_error)?;
     let private = rsa::PrivateKey::new(&mut SysRng, bits).map_err(make_error)?;
     let key_pem = private
@@ -67,7 +67,7 @@ pub fn make(
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let certificate = params.self_signed(&key).map_err(make_error)?;
-    Ok(Pair {
+    Ok(CaKeyPair {
         certificate_pem: certificate.pem(),
         key_pem,
     })

@@ -36,7 +36,7 @@ pub struct ProxyCertificateRequest<'a> {
 
 /// A certificate with its private key. Shows nothing of the key.
 #[derive(Clone, PartialEq, Eq)]
-pub struct IssuedToProxy {
+pub struct WorkloadCertificate {
     /// PEM of the certificate alone: proxies know the authority (mesh-traffic §1.3).
     pub chain_pem: String,
     /// PEM (PKCS#8) of the private key.
@@ -45,7 +45,7 @@ pub struct IssuedToProxy {
     pub not_after: Timestamp,
 }
 
-impl fmt::Debug for IssuedToProxy {
+impl fmt::Debug for WorkloadCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("IssuedToProxy")
             .field("not_after", &self.not_after)
@@ -61,7 +61,7 @@ impl MeshCa {
     pub fn issue(
         &self,
         request: ProxyCertificateRequest<'_>,
-    ) -> Result<IssuedToProxy, MeshCaError> {
+    ) -> Result<WorkloadCertificate, MeshCaError> {
         let key = KeyPair::generate().map_err(make)?;
         // Its name is put in when it signs.
         let mut authority = CertificateParams::default();
@@ -88,7 +88,7 @@ impl MeshCa {
         let unsigned = params.signed_by(&key, &issuer).map_err(make)?;
         let certificate = sign(unsigned.der(), &self.subject, &self.key)
             .ok_or_else(|| make("the authority's key does not sign"))?;
-        Ok(IssuedToProxy {
+        Ok(WorkloadCertificate {
             chain_pem: pem(&certificate),
             key_pem: key.serialize_pem(),
             not_after: end(request.now, request.lifetime)?,

@@ -14,7 +14,7 @@ fn der(pem: &str) -> CertificateDer<'static> {
     certificates_from_pem(pem.as_bytes()).unwrap().remove(0)
 }
 
-fn builtin() -> Pair {
+fn builtin() -> CaKeyPair {
     make("demo", 2048, DAY * 3650, now()).unwrap()
 }
 

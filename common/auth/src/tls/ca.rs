@@ -66,14 +66,14 @@ pub struct Ca {
 
 /// A certificate with its private key.
 #[derive(Clone)]
-pub struct Issued {
+pub struct IssuedCertificate {
     /// PEM of the certificate, without its CA's.
     pub certificate_pem: String,
     /// PEM (PKCS#8) of the private key.
     pub key_pem: String,
 }
 
-impl Issued {
+impl IssuedCertificate {
     /// Both, one after the other in one text.
     pub(crate) fn from_pem(text: &str) -> Result<Self, TlsError> {
         let key = text
@@ -191,11 +191,11 @@ impl Ca {
         names: impl IntoIterator<Item = &'a str>,
         validity: Duration,
         now: Timestamp,
-    ) -> Result<Issued, TlsError> {
+    ) -> Result<IssuedCertificate, TlsError> {
         let key = KeyPair::generate().map_err(make)?;
         let params = self.leaf(common_name, names, validity, now)?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(make)?;
-        Ok(Issued {
+        Ok(IssuedCertificate {
             certificate_pem: certificate.pem(),
             key_pem: key.serialize_pem(),
         })
@@ -269,7 +269,7 @@ impl fmt::Debug for Ca {
     }
 }
 
-impl fmt::Debug for Issued {
+impl fmt::Debug for IssuedCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Issued(…)")
     }

@@ -10,9 +10,9 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
-use super::ca::{Issued, TlsError};
-use super::shown::Shown;
-use super::trusted::Trusted;
+use super::ca::{IssuedCertificate, TlsError};
+use super::cert_resolver::ReloadableCert;
+use super::trust_store::ReloadableTrustStore;
 
 /// HTTP/2, or HTTP/1.1 for those who do not speak it.
 pub const ALPN_ANY: &[&[u8]] = &[b"h2", b"http/1.1"];
@@ -47,10 +47,10 @@ impl TlsIdentity {
     }
 }
 
-impl TryFrom<&Issued> for TlsIdentity {
+impl TryFrom<&IssuedCertificate> for TlsIdentity {
     type Error = TlsError;
 
-    fn try_from(issued: &Issued) -> Result<Self, TlsError> {
+    fn try_from(issued: &IssuedCertificate) -> Result<Self, TlsError> {
         Self::from_pem(issued.certificate_pem.as_bytes(), issued.key_pem.as_bytes())
     }
 }
@@ -80,7 +80,7 @@ pub enum ClientAuth<'a> {
     /// Yes, of one of these CAs; without one there is no connection.
     Required(&'a [CertificateDer<'static>]),
     /// The same, of one of those that are trusted at the moment.
-    Present(&'a Trusted),
+    Present(&'a ReloadableTrustStore),
 }
 
 /// Configuration of a server that shows `identity`, with ALPN [`ALPN_ANY`].
@@ -91,7 +91,7 @@ pub fn server_config(
     identity: TlsIdentity,
     clients: ClientAuth<'_>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
-    server_config_showing(Shown::new(identity)?, clients)
+    server_config_showing(ReloadableCert::new(identity)?, clients)
 }
 
 /// Configuration as by [`server_config`], with a certificate that can be replaced while the server runs.
@@ -99,7 +99,7 @@ pub fn server_config(
 /// # Errors
 /// When a CA certificate does not parse.
 pub fn server_config_showing(
-    shown: Shown,
+    shown: ReloadableCert,
     clients: ClientAuth<'_>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let builder = ServerConfig::builder_with_provider(provider())
@@ -163,7 +163,10 @@ pub fn client_config(
 ///
 /// # Errors
 /// When the provider has no version of TLS.
-pub fn client_config_showing(trusted: Trusted, shown: Shown) -> Result<ClientConfig, TlsError> {
+pub fn client_config_showing(
+    trusted: ReloadableTrustStore,
+    shown: ReloadableCert,
+) -> Result<ClientConfig, TlsError> {
     let mut client = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(VERSIONS)
         .map_err(config)?

@@ -10,11 +10,11 @@ use serde_json::Value;
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_resource::kinds::{self, ZoneEgress, ZoneIngress};
 use torii_resource::tags::SERVICE;
-use torii_resource::{ResourceKey, TextMap};
+use torii_resource::{CompactMap, ResourceKey};
 
 use super::error::{TokenError, TokenKind};
-use crate::keys::Family;
-use crate::rights::Identity;
+use crate::keys::TokenFamily;
+use crate::rbac::Identity;
 
 /// The label of the workload that a proxy belongs to.
 const WORKLOAD: &str = "kuma.io/workload";
@@ -33,7 +33,7 @@ pub trait Claims: sealed::Sealed + Serialize + DeserializeOwned {
     const KIND: TokenKind;
 
     /// Family of the keys that sign such a token.
-    fn family(&self) -> Family;
+    fn family(&self) -> TokenFamily;
 
     /// From a JSON object with names in lower case.
     ///
@@ -110,8 +110,8 @@ impl Claims for NodeClaims {
     const KIND: TokenKind = TokenKind::Node;
 
     /// The users' keys: such a token is an operator's word. It is no user's token, since it has no name of a user.
-    fn family(&self) -> Family {
-        Family::User
+    fn family(&self) -> TokenFamily {
+        TokenFamily::User
     }
 }
 
@@ -119,8 +119,8 @@ impl sealed::Sealed for UserClaims {}
 impl Claims for UserClaims {
     const KIND: TokenKind = TokenKind::User;
 
-    fn family(&self) -> Family {
-        Family::User
+    fn family(&self) -> TokenFamily {
+        TokenFamily::User
     }
 }
 
@@ -128,8 +128,8 @@ impl sealed::Sealed for ZoneClaims {}
 impl Claims for ZoneClaims {
     const KIND: TokenKind = TokenKind::Zone;
 
-    fn family(&self) -> Family {
-        Family::Zone
+    fn family(&self) -> TokenFamily {
+        TokenFamily::Zone
     }
 }
 
@@ -137,8 +137,8 @@ impl sealed::Sealed for DataplaneClaims {}
 impl Claims for DataplaneClaims {
     const KIND: TokenKind = TokenKind::Dataplane;
 
-    fn family(&self) -> Family {
-        Family::Dataplane {
+    fn family(&self) -> TokenFamily {
+        TokenFamily::Dataplane {
             mesh: self.mesh.clone(),
         }
     }
@@ -158,8 +158,8 @@ impl UserClaims {
     /// The operator: everything is allowed (control-plane-api §8.5).
     pub fn admin() -> Self {
         Self {
-            name: crate::rights::ADMIN.to_owned(),
-            groups: vec![crate::rights::ADMIN.to_owned()],
+            name: crate::rbac::ADMIN.to_owned(),
+            groups: vec![crate::rbac::ADMIN.to_owned()],
         }
     }
 
@@ -264,7 +264,7 @@ impl DataplaneClaims {
         &self,
         mesh: &str,
         name: &str,
-        labels: &TextMap,
+        labels: &CompactMap,
         dataplane: &Dataplane,
     ) -> Result<(), TokenError> {
         if !self.mesh.is_empty() && self.mesh != mesh {

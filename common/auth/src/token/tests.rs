@@ -24,8 +24,8 @@ fn now() -> Timestamp {
     "2026-11-24T16:34:16Z".parse().unwrap()
 }
 
-fn default_mesh() -> Family {
-    Family::Dataplane {
+fn default_mesh() -> TokenFamily {
+    TokenFamily::Dataplane {
         mesh: "default".to_owned(),
     }
 }
@@ -40,7 +40,7 @@ fn secret(key: torii_resource::ResourceKey, data: Vec<u8>) -> Resource {
 fn ring_with(revoked: &str) -> KeyRing {
     let pem = KEY.to_pem().unwrap().into_bytes();
     let mut resources = Vec::new();
-    for family in [Family::User, Family::Zone, default_mesh()] {
+    for family in [TokenFamily::User, TokenFamily::Zone, default_mesh()] {
         resources.push(secret(family.signing_key(1), pem.clone()));
         resources.push(secret(family.revocations(), revoked.as_bytes().to_vec()));
     }
@@ -260,9 +260,9 @@ fn a_token_of_one_family_opens_no_other() {
     // Same key, same serial: then the claims must not fit by accident. With keys of their own, the signature fails, and it
     // is told what was mistaken for what.
     let pem = OTHER.to_pem().unwrap().into_bytes();
-    let mut resources = vec![secret(Family::User.signing_key(1), pem)];
+    let mut resources = vec![secret(TokenFamily::User.signing_key(1), pem)];
     resources.push(secret(
-        Family::Zone.signing_key(1),
+        TokenFamily::Zone.signing_key(1),
         KEY.to_pem().unwrap().into_bytes(),
     ));
     let ring = KeyRing::from_resources(&resources);

@@ -11,10 +11,10 @@ use torii_proto::kuma::mesh::v1alpha1::{KumaResource, kuma_resource};
 
 use super::proto_json::{self, Strictness};
 use super::spec;
+use crate::compact_map::CompactMap;
 use crate::kind::KindEntry;
 use crate::meta::{Resource, ResourceKey, Revision, Stamp};
 use crate::registry;
-use crate::text_map::TextMap;
 
 /// Type URL of the `Any` around a [`KumaResource`] in a response.
 pub const WRAPPER_TYPE_URL: &str = "type.googleapis.com/kuma.mesh.v1alpha1.KumaResource";
@@ -27,7 +27,7 @@ pub struct Received {
     /// Kind, mesh and the name on the wire.
     pub key: ResourceKey,
     /// Labels as sent.
-    pub labels: TextMap,
+    pub labels: CompactMap,
     /// The spec, in its one encoding.
     pub spec: Bytes,
     /// Creation at the origin; a Kuma peer does not say.

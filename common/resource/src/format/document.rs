@@ -7,16 +7,16 @@ use std::mem;
 
 use bytes::Bytes;
 
-use super::error::{DocumentPlace, FormatError, RefusedDocument};
+use super::error::{DocumentLocation, FormatError, InvalidDocument};
 use super::lines::KeyLines;
 use super::node::DocumentNode;
 use super::yaml::Parsed;
-use super::{Strictness, foreign, kubernetes, universal, yaml};
+use super::{Strictness, kubernetes, non_resource, universal, yaml};
+use crate::compact_map::CompactMap;
 use crate::kind::KindEntry;
 use crate::labels;
 use crate::meta::ResourceKey;
 use crate::name::MAX_NAME;
-use crate::text_map::TextMap;
 use crate::violation::{Violations, cut};
 
 /// The form of a document.
@@ -36,7 +36,7 @@ pub struct ParsedResource {
     /// Kind, mesh and name; the mesh is the default one when the document had none.
     pub key: ResourceKey,
     /// Labels that the document had.
-    pub labels: TextMap,
+    pub labels: CompactMap,
     /// The spec, in its one encoding.
     pub spec: Bytes,
 }
@@ -60,7 +60,7 @@ pub struct Document {
     /// The form it was in.
     pub format: DocumentFormat,
     /// Place in the text, for messages.
-    pub place: DocumentPlace,
+    pub place: DocumentLocation,
     /// Warnings for its writer although it is accepted: keys that are there more than once, a kind without effect.
     pub warnings: Violations,
     lines: Option<KeyLines>,
@@ -68,7 +68,7 @@ pub struct Document {
 
 impl Document {
     /// Place of a field, or of the nearest thing around it that is there; if it was read with [`ReadOptions::lines`].
-    pub fn place_of(&self, field: &str) -> DocumentPlace {
+    pub fn place_of(&self, field: &str) -> DocumentLocation {
         let line = self.lines.as_ref().map_or(0, |lines| lines.0.line(field));
         self.place.at(line)
     }
@@ -80,14 +80,14 @@ pub enum ParsedDocument {
     /// A resource.
     Resource(Document),
     /// Resource whose fields are wrong.
-    Refused(RefusedDocument),
+    Refused(InvalidDocument),
     /// Nothing that a control plane keeps, and the reason.
-    PassedOver(DocumentPlace, String),
+    PassedOver(DocumentLocation, String),
 }
 
 /// Purpose that a text is read for: decides what may stand in it beside resources.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Purpose {
+pub enum ParseMode {
     /// For the very resources that it has: everything else is wrong.
     #[default]
     Exact,
@@ -107,7 +107,7 @@ pub struct ReadOptions<'a> {
     /// Kubernetes namespace that is no part of a name (resources §1.4).
     pub system_namespace: &'a str,
     /// Purpose that the text is read for.
-    pub purpose: Purpose,
+    pub purpose: ParseMode,
     /// Whether documents remember on which lines their fields stand: for people with an editor.
     pub lines: bool,
 }
@@ -119,7 +119,7 @@ impl Default for ReadOptions<'_> {
             strictness: Strictness::Strict,
             default_mesh: Some("default"),
             system_namespace: kubernetes::SYSTEM_NAMESPACE,
-            purpose: Purpose::Exact,
+            purpose: ParseMode::Exact,
             lines: false,
         }
     }
@@ -135,7 +135,7 @@ pub fn entries(
     options: &ReadOptions<'_>,
 ) -> Result<Vec<ParsedDocument>, FormatError> {
     let entries = flat(yaml::parse(text, file)?).map(|(index, parsed)| {
-        let place = DocumentPlace {
+        let place = DocumentLocation {
             file: file.to_owned(),
             document: index + 1,
             line: parsed.line,
@@ -200,9 +200,9 @@ fn items(mut parsed: Parsed) -> Vec<Parsed> {
     vec![parsed]
 }
 
-fn entry(parsed: Parsed, mut place: DocumentPlace, options: &ReadOptions<'_>) -> ParsedDocument {
+fn entry(parsed: Parsed, mut place: DocumentLocation, options: &ReadOptions<'_>) -> ParsedDocument {
     let format = form(&parsed.node);
-    if let Some(reason) = foreign::reason(&parsed.node, format, options.purpose) {
+    if let Some(reason) = non_resource::reason(&parsed.node, format, options.purpose) {
         place.resource = title(&parsed.node, format);
         return ParsedDocument::PassedOver(place, reason);
     }
@@ -230,19 +230,19 @@ pub fn from_json(
     options: &ReadOptions<'_>,
 ) -> Result<Document, FormatError> {
     let parsed = yaml::parse_json(text, file)?;
-    let place = DocumentPlace {
+    let place = DocumentLocation {
         file: file.to_owned(),
         document: 1,
-        ..DocumentPlace::default()
+        ..DocumentLocation::default()
     };
     document(parsed, place, options).map_err(|refused| FormatError::Invalid(vec![refused]))
 }
 
 fn document(
     parsed: Parsed,
-    mut place: DocumentPlace,
+    mut place: DocumentLocation,
     options: &ReadOptions<'_>,
-) -> Result<Document, RefusedDocument> {
+) -> Result<Document, InvalidDocument> {
     let node = &parsed.node;
     let format = form(node);
     let read = match format {
@@ -279,7 +279,7 @@ fn document(
             let lines = violations
                 .iter()
                 .map(|violation| node.line(&violation.field));
-            Err(RefusedDocument {
+            Err(InvalidDocument {
                 lines: lines.collect(),
                 place,
                 violations,

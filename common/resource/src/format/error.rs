@@ -6,7 +6,7 @@ use crate::violation::{MAX_LISTED, Violations};
 
 /// Place of a document.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DocumentPlace {
+pub struct DocumentLocation {
     /// File name, or what stands for it (`request body`).
     pub file: String,
     /// Number of the document in the file, from 1; 0 when the file as a whole is meant.
@@ -17,7 +17,7 @@ pub struct DocumentPlace {
     pub resource: String,
 }
 
-impl DocumentPlace {
+impl DocumentLocation {
     /// The same, but on this line, if it is known.
     pub(crate) fn at(&self, line: u32) -> Self {
         Self {
@@ -27,7 +27,7 @@ impl DocumentPlace {
     }
 }
 
-impl fmt::Display for DocumentPlace {
+impl fmt::Display for DocumentLocation {
     /// `routes.yaml, document 2, line 14: MeshGatewayRoute default/edge`
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.file)?;
@@ -46,16 +46,16 @@ impl fmt::Display for DocumentPlace {
 
 /// A document whose fields are wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RefusedDocument {
+pub struct InvalidDocument {
     /// File, document and resource.
-    pub place: DocumentPlace,
+    pub place: DocumentLocation,
     /// Every wrong field.
     pub violations: Violations,
     /// The line of each of them, from 1; 0 when unknown.
     pub(crate) lines: Vec<u32>,
 }
 
-impl fmt::Display for RefusedDocument {
+impl fmt::Display for InvalidDocument {
     /// A line for each wrong field, with its own place.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, violation) in self.violations.iter().enumerate() {
@@ -74,7 +74,7 @@ pub enum FormatError {
     #[error("{place}: {message}")]
     Syntax {
         /// File; the line is `line`.
-        place: Box<DocumentPlace>,
+        place: Box<DocumentLocation>,
         /// Line of the mistake, from 1; 0 when unknown.
         line: u64,
         /// Column of the mistake, from 1; 0 when unknown.
@@ -84,11 +84,11 @@ pub enum FormatError {
     },
     /// Every document whose fields are wrong, one at least.
     #[error("{}", listed(.0))]
-    Invalid(Vec<RefusedDocument>),
+    Invalid(Vec<InvalidDocument>),
 }
 
 /// A line for each wrong field; of documents beyond [`MAX_LISTED`] only the number.
-fn listed(refused: &[RefusedDocument]) -> String {
+fn listed(refused: &[InvalidDocument]) -> String {
     let mut lines: Vec<String> = refused
         .iter()
         .take(MAX_LISTED)

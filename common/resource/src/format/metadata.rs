@@ -11,7 +11,7 @@ use crate::kind::KindEntry;
 use crate::meta::{Stamp, label};
 use crate::name::MAX_NAME;
 use crate::registry::{self, KINDS};
-use crate::rules::CANNOT_BE_EMPTY;
+use crate::validation::CANNOT_BE_EMPTY;
 use crate::violation::{Violations, cut};
 
 /// Kinds of Kuma and of Kubernetes that are created in a zone on Kubernetes and are no resources of a control plane.

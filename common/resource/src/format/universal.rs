@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::document::{self, Document, ParsedResource, ReadOptions};
-use super::error::{DocumentPlace, FormatError, RefusedDocument};
+use super::error::{DocumentLocation, FormatError, InvalidDocument};
 use super::node::DocumentNode;
 use super::{metadata, spec, yaml};
 use crate::kind::Scope;
@@ -41,12 +41,12 @@ pub fn parse(text: &str, file: &str) -> Result<Vec<Document>, FormatError> {
 /// When the stored spec is not the kind's message, or the kind is unknown.
 pub fn to_json(resource: &Resource) -> Result<Value, FormatError> {
     let failed = |violations| {
-        let place = DocumentPlace {
+        let place = DocumentLocation {
             file: "store".to_owned(),
             resource: resource.key.to_string(),
-            ..DocumentPlace::default()
+            ..DocumentLocation::default()
         };
-        FormatError::Invalid(vec![RefusedDocument {
+        FormatError::Invalid(vec![InvalidDocument {
             place,
             violations,
             lines: Vec::new(),
@@ -91,10 +91,10 @@ pub fn to_json(resource: &Resource) -> Result<Value, FormatError> {
 pub fn to_yaml(resource: &Resource) -> Result<String, FormatError> {
     let json = to_json(resource)?;
     yaml::to_text(&json).map_err(|error| FormatError::Syntax {
-        place: Box::new(DocumentPlace {
+        place: Box::new(DocumentLocation {
             file: "store".to_owned(),
             resource: resource.key.to_string(),
-            ..DocumentPlace::default()
+            ..DocumentLocation::default()
         }),
         line: 0,
         column: 0,
@@ -201,7 +201,7 @@ pub fn from_request(body: &[u8], url: &ResourceKey) -> Result<Document, FormatEr
             if violations.is_empty() {
                 return Ok(document);
             }
-            Err(FormatError::Invalid(vec![RefusedDocument {
+            Err(FormatError::Invalid(vec![InvalidDocument {
                 place: document.place,
                 violations,
                 lines: Vec::new(),

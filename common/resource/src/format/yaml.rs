@@ -14,8 +14,8 @@ use serde::de::{
 use serde_json::{Number, Value};
 use serde_saphyr::{Options, Spanned};
 
-use crate::format::error::{DocumentPlace, FormatError};
-use crate::format::keys;
+use crate::format::duplicate_keys;
+use crate::format::error::{DocumentLocation, FormatError};
 use crate::format::node::{DocumentKey, DocumentNode, ScalarForm};
 use crate::violation::{self, Violations};
 
@@ -54,7 +54,7 @@ pub(crate) fn parse(text: &str, file: &str) -> Result<Vec<Parsed>, FormatError> 
         .map_err(|error| syntax(&error, text, file))?;
     let documents = documents.into_iter().map(|Document { line, mut node }| {
         write_out(&mut node, text);
-        let repeated = keys::settle(&mut node, true);
+        let repeated = duplicate_keys::settle(&mut node, true);
         Parsed {
             line: line.into(),
             node,
@@ -74,15 +74,15 @@ pub(crate) fn parse_json(text: &[u8], file: &str) -> Result<Parsed, FormatError>
         .read(&mut reader)
         .and_then(|node| reader.end().map(|()| node));
     let mut node = node.map_err(|error| FormatError::Syntax {
-        place: Box::new(DocumentPlace {
+        place: Box::new(DocumentLocation {
             file: file.to_owned(),
-            ..DocumentPlace::default()
+            ..DocumentLocation::default()
         }),
         line: u64::try_from(error.line()).unwrap_or(0),
         column: u64::try_from(error.column()).unwrap_or(0),
         message: violation::cut(error.to_string(), MAX_WORDS),
     })?;
-    let repeated = keys::settle(&mut node, false);
+    let repeated = duplicate_keys::settle(&mut node, false);
     Ok(Parsed {
         line: 0,
         node,
@@ -139,9 +139,9 @@ fn syntax(error: &serde_saphyr::Error, text: &str, file: &str) -> FormatError {
         error => error,
     };
     FormatError::Syntax {
-        place: Box::new(DocumentPlace {
+        place: Box::new(DocumentLocation {
             file: file.to_owned(),
-            ..DocumentPlace::default()
+            ..DocumentLocation::default()
         }),
         line: location.as_ref().map_or(0, serde_saphyr::Location::line),
         column: location.as_ref().map_or(0, serde_saphyr::Location::column),

@@ -6,7 +6,7 @@ use torii_proto::kuma::mesh::v1alpha1::circuit_breaker::conf::{Detectors, Thresh
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
-use crate::rules::{CANNOT_BE_EMPTY, check_connection, envoy_duration};
+use crate::validation::{CANNOT_BE_EMPTY, check_connection, envoy_duration};
 use crate::violation::Violations;
 
 const HUNDRED: &str = "has to be in [0 - 100] range";
@@ -107,7 +107,7 @@ connection_policy!(CircuitBreaker governs Listener, Client);
 
 #[cfg(test)]
 mod tests {
-    use crate::kinds::checks::{kuma, kuma_fields, strict, strict_fields};
+    use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
     fn conf(conf: &str) -> String {
         format!(

@@ -7,7 +7,7 @@ use torii_proto::kuma::mesh::v1alpha1::timeout::conf::{Grpc, Http, Tcp};
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
-use crate::rules::{CANNOT_BE_EMPTY, check_connection, envoy_duration, is_zero};
+use crate::validation::{CANNOT_BE_EMPTY, check_connection, envoy_duration, is_zero};
 use crate::violation::Violations;
 
 /// The kind `Timeout`.
@@ -111,7 +111,7 @@ connection_policy!(Timeout governs Listener, Client);
 
 #[cfg(test)]
 mod tests {
-    use crate::kinds::checks::{kuma, kuma_fields, strict, strict_fields};
+    use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
     fn conf(conf: &str) -> String {
         format!(

@@ -4,7 +4,7 @@ use torii_proto::kuma::mesh::v1alpha1::TrafficLog as Spec;
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
-use crate::rules::check_connection;
+use crate::validation::check_connection;
 use crate::violation::Violations;
 
 /// The kind `TrafficLog`.
@@ -33,7 +33,7 @@ connection_policy!(TrafficLog governs Gateway, Client);
 
 #[cfg(test)]
 mod tests {
-    use crate::kinds::checks::kuma;
+    use crate::kinds::test_util::kuma;
 
     #[test]
     fn destinations_have_a_service_and_nothing_else() {

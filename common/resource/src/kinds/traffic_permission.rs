@@ -4,7 +4,7 @@ use torii_proto::kuma::mesh::v1alpha1::TrafficPermission as Spec;
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
-use crate::rules::check_free_connection;
+use crate::validation::check_free_connection;
 use crate::violation::Violations;
 
 /// The kind `TrafficPermission`.
@@ -33,7 +33,7 @@ connection_policy!(TrafficPermission governs Sidecar, External);
 
 #[cfg(test)]
 mod tests {
-    use crate::kinds::checks::{kuma, strict};
+    use crate::kinds::test_util::{kuma, strict};
 
     #[test]
     fn any_tags_are_allowed_on_both_sides() {

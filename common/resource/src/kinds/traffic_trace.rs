@@ -4,7 +4,7 @@ use torii_proto::kuma::mesh::v1alpha1::TrafficTrace as Spec;
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::proxy_policy;
-use crate::rules::{TagRules, check_selector_list};
+use crate::validation::{TagRules, check_selector_list};
 use crate::violation::Violations;
 
 /// The kind `TrafficTrace`.
@@ -38,7 +38,7 @@ proxy_policy!(TrafficTrace governs Gateway, Sidecar);
 
 #[cfg(test)]
 mod tests {
-    use crate::kinds::checks::kuma;
+    use crate::kinds::test_util::kuma;
 
     #[test]
     fn a_selector_of_any_tags_is_needed() {

@@ -4,7 +4,7 @@ use torii_proto::kuma::mesh::v1alpha1::ZoneEgress as Spec;
 
 use crate::kind::{Access, AdmissionContext, ComputedLabels, Descriptor, Kind, Scope, SyncFlags};
 use crate::meta::label;
-use crate::rules::{check_admin_port, dialled_address, optional_address, port};
+use crate::validation::{check_admin_port, dialled_address, optional_address, port};
 use crate::violation::Violations;
 
 /// The kind `ZoneEgress`.
@@ -55,7 +55,7 @@ impl Kind for ZoneEgress {
 
 #[cfg(test)]
 mod tests {
-    use crate::kinds::checks::{kuma_fields, strict_fields};
+    use crate::kinds::test_util::{kuma_fields, strict_fields};
 
     const NONE: [&str; 0] = [];
 

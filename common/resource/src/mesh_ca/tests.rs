@@ -19,7 +19,7 @@ fn backend(fields: &str) -> CertificateAuthorityBackend {
         .remove(0)
 }
 
-fn fields(found: Result<Authority, Violations>) -> Vec<String> {
+fn fields(found: Result<CaBackend, Violations>) -> Vec<String> {
     found.unwrap_err().into_iter().map(|v| v.field).collect()
 }
 
@@ -49,7 +49,7 @@ fn a_provided_authority_is_in_secrets_or_inline() {
     .unwrap();
     assert_eq!(found.builtin, None);
     assert_eq!(found.certificate.to_string(), "Secret m/c");
-    assert_eq!(found.key, Source::Inline(b"key".to_vec()));
+    assert_eq!(found.key, CaDataSource::Inline(b"key".to_vec()));
     assert!(!format!("{found:?}").contains("107"), "{found:?}");
     let text = backend("type: provided, conf: {cert: {inlineString: abc}, key: {secret: k}}");
     let keys: Vec<_> = secrets("m", &text)

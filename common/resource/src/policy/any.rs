@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::meta::{Resource, ResourceKey};
-use crate::policy::{Policy, PolicyKind, Side};
+use crate::policy::{AttachmentPoint, Policy, PolicyKind};
 use crate::tags::{TagRank, Tags};
 
 /// A stored policy of any kind.
@@ -14,7 +14,7 @@ pub trait AnyPolicy: Any + fmt::Debug + Send + Sync {
     fn key(&self) -> &ResourceKey;
 
     /// Sides that it governs.
-    fn governs(&self) -> &'static [Side];
+    fn governs(&self) -> &'static [AttachmentPoint];
 
     /// Rank with which it selects who has these tags; none when it does not.
     fn selects(&self, tags: &Tags) -> Option<TagRank>;
@@ -28,7 +28,7 @@ impl<K: PolicyKind> AnyPolicy for Policy<K> {
         &self.key
     }
 
-    fn governs(&self) -> &'static [Side] {
+    fn governs(&self) -> &'static [AttachmentPoint] {
         K::GOVERNS
     }
 
@@ -55,7 +55,7 @@ impl dyn AnyPolicy {
 #[derive(Clone, Copy, Debug)]
 pub struct PolicyEntry {
     /// Sides that they govern.
-    pub governs: &'static [Side],
+    pub governs: &'static [AttachmentPoint],
     decode: fn(&Resource) -> Result<Arc<dyn AnyPolicy>, prost::DecodeError>,
 }
 

@@ -7,7 +7,7 @@ use crate::tags::{TagRank, Tags};
 
 /// Something that a policy can govern. Whoever has it is looked at again when the policy changes, and nobody else.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Side {
+pub enum AttachmentPoint {
     /// Traffic that a listener of a builtin gateway sends; the policy selects the listener's merged tags.
     Listener,
     /// A builtin gateway as a whole; the policy selects the gateway's own tags.
@@ -24,14 +24,14 @@ pub enum Side {
 pub trait PolicyKind: Kind {
     /// Sides that its objects govern, or where it has to be said that they do nothing. Generators can ask for a kind only where
     /// it says so here.
-    const GOVERNS: &'static [Side];
+    const GOVERNS: &'static [AttachmentPoint];
 
     /// Rank with which a policy selects who has these tags; none when it does not.
     fn selects(spec: &Self::Spec, tags: &Tags) -> Option<TagRank>;
 }
 
 /// Whether a kind says that it governs this.
-pub const fn governs<K: PolicyKind>(side: Side) -> bool {
+pub const fn governs<K: PolicyKind>(side: AttachmentPoint) -> bool {
     let mut sides = K::GOVERNS;
     while let [first, others @ ..] = sides {
         if *first as u8 == side as u8 {
@@ -61,7 +61,7 @@ pub trait ProxyPolicy: PolicyKind {
 macro_rules! connection_policy {
     ($kind:ident governs $($side:ident),+) => {
         impl $crate::policy::PolicyKind for $kind {
-            const GOVERNS: &'static [$crate::policy::Side] = &[$($crate::policy::Side::$side),+];
+            const GOVERNS: &'static [$crate::policy::AttachmentPoint] = &[$($crate::policy::AttachmentPoint::$side),+];
 
             fn selects(
                 spec: &Self::Spec,
@@ -88,7 +88,7 @@ pub(crate) use connection_policy;
 macro_rules! proxy_policy {
     ($kind:ident governs $($side:ident),+) => {
         impl $crate::policy::PolicyKind for $kind {
-            const GOVERNS: &'static [$crate::policy::Side] = &[$($crate::policy::Side::$side),+];
+            const GOVERNS: &'static [$crate::policy::AttachmentPoint] = &[$($crate::policy::AttachmentPoint::$side),+];
 
             fn selects(
                 spec: &Self::Spec,

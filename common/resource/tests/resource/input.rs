@@ -6,7 +6,7 @@ use prost::Message as _;
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_resource::format::universal::{from_request, parse};
 use torii_resource::format::{
-    FormatError, ParsedDocument, Purpose, ReadOptions, Strictness, entries, from_text,
+    FormatError, ParseMode, ParsedDocument, ReadOptions, Strictness, entries, from_text,
 };
 use torii_resource::kinds::MeshGateway;
 use torii_resource::{Document, ResourceKey};
@@ -199,7 +199,7 @@ kind: DataplaneInsight
 metadata: {name: dp-1}
 status: {subscriptions: []}
 ";
-    let (keys, passed_over) = sorted(text, Purpose::Look);
+    let (keys, passed_over) = sorted(text, ParseMode::Look);
     assert_eq!(keys, ["Mesh a"]);
     let reason = "it is what a control plane reports, not what is written";
     assert_eq!(
@@ -216,7 +216,7 @@ status: {subscriptions: []}
 }
 
 /// The keys of resources, and what is said of documents that are none.
-fn sorted(text: &str, purpose: Purpose) -> (Vec<String>, Vec<String>) {
+fn sorted(text: &str, purpose: ParseMode) -> (Vec<String>, Vec<String>) {
     let options = ReadOptions {
         purpose,
         ..ReadOptions::default()
@@ -257,7 +257,7 @@ metadata: {name: porch, namespace: tally}
 type: Mesh
 name: a
 ";
-    let (keys, others) = sorted(text, Purpose::Write);
+    let (keys, others) = sorted(text, ParseMode::Write);
     assert_eq!(keys, ["Mesh a"]);
     let expected = [
         "line 1: Namespace tally: passed over: it is for Kubernetes",
@@ -270,8 +270,8 @@ name: a
         assert!(told.contains(expected), "{told}");
     }
     // Who only looks need not take it out; who wants one resource is told of everything else.
-    assert!(sorted(text, Purpose::Look).1[3].contains("passed over"));
-    assert!(!sorted(text, Purpose::Exact).1[0].contains("passed over"));
+    assert!(sorted(text, ParseMode::Look).1[3].contains("passed over"));
+    assert!(!sorted(text, ParseMode::Exact).1[0].contains("passed over"));
 }
 
 #[test]
@@ -290,14 +290,14 @@ metadata: {resourceVersion: ''}
 type: Mesh
 name: c
 ";
-    let (keys, others) = sorted(kubernetes, Purpose::Exact);
+    let (keys, others) = sorted(kubernetes, ParseMode::Exact);
     assert_eq!(keys, ["Mesh a", "Mesh c"]);
     assert_eq!(
         others,
         ["edge.yaml, line 8: Mesh: metadata.name: cannot be empty"]
     );
     let rest = "items:\n- {type: Mesh, name: a}\n- {type: Zone, name: b}\nnext: null\ntotal: 2\n";
-    assert_eq!(sorted(rest, Purpose::Exact).0, ["Mesh a", "Zone b"]);
+    assert_eq!(sorted(rest, ParseMode::Exact).0, ["Mesh a", "Zone b"]);
 }
 
 #[test]

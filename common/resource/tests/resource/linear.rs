@@ -7,11 +7,11 @@ use allocation_counter::measure;
 use proptest::prelude::*;
 
 use torii_resource::format::universal::{from_request, parse};
-use torii_resource::format::{FormatError, Purpose, ReadOptions, entries};
+use torii_resource::format::{FormatError, ParseMode, ReadOptions, entries};
 use torii_resource::kinds::{MeshGateway, ProxyTemplate};
 use torii_resource::{Mode, ResourceKey, admit, re2};
 
-use crate::cost::{Bounds, filled, numbered};
+use torii_complexity::{Bounds, filled, numbered};
 
 /// Most bytes held at a time, and allocated in all, for each byte of input.
 const HELD: u64 = 512;
@@ -19,7 +19,7 @@ const ALLOCATED: u64 = 4_000;
 /// Most bytes of an error.
 const WORDS: usize = 256 * 1024;
 
-type Shape = crate::cost::Shape<String>;
+type Shape = torii_complexity::Shape<String>;
 
 /// Texts that cost more than they are long where a reader is careless.
 const SHAPES: &[Shape] = &[
@@ -188,7 +188,7 @@ const SHAPES: &[Shape] = &[
 /// Does everything that happens to a document from outside: it is parsed, checked, and its errors are put into words.
 fn read(text: &str) -> usize {
     let options = ReadOptions {
-        purpose: Purpose::Write,
+        purpose: ParseMode::Write,
         lines: true,
         ..ReadOptions::default()
     };

@@ -1,9 +1,6 @@
 //! Kinds, formats and admission from outside of the crate. One program: each would be linked with all that it needs.
 
 mod admission;
-mod comments;
-#[path = "../cost/mod.rs"]
-mod cost;
 mod documents;
 mod examples;
 mod formats;
@@ -12,7 +9,6 @@ mod hostile;
 mod input;
 mod kuma_documents;
 mod linear;
-mod modules;
 mod names;
 mod purity;
 mod re2_envoy;

@@ -2,12 +2,7 @@
 
 use std::path::Path;
 
-const PURE: [&str; 4] = [
-    "common/resource",
-    "common/names",
-    "zone/mesh",
-    "zone/render",
-];
+const PURE: [&str; 4] = ["common/resource", "common/vip", "zone/mesh", "zone/render"];
 const IMPURE: [&str; 14] = [
     "tokio",
     "tokio-stream",

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use tokio::task::JoinSet;
 
-use crate::accounts::cpu_seconds;
 use crate::figures::{at, millis};
 use crate::site::Site;
+use torii_testing::proc_stats::cpu_seconds;
 
 /// Bytes of a value.
 pub(crate) const VALUE: usize = 1024;

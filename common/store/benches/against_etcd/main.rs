@@ -6,8 +6,6 @@
 //! `TORII_BENCH_ONLY` runs one part: `race`, `scale` or `failover`. `TORII_BENCH_ROUNDS` (5), `TORII_BENCH_RESOURCES`
 //! (100,000) and `TORII_BENCH_KILLS` (100) make it shorter.
 
-#[path = "../../../../cli/benches/propagation/accounts.rs"]
-mod accounts;
 mod api;
 mod failover;
 mod figures;

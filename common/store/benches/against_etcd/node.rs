@@ -14,8 +14,8 @@ use tonic::{Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
 use torii_resource::ResourceKey;
 use torii_store::{
-    Change, Expect, FeedEvent as Fed, Member, Op, PeerTransport, Proposal, Store, StoreConfig,
-    StoreKeys, Watch,
+    Change, KeyPrecondition, Member, Op, PeerTransport, Proposal, Store, StoreConfig,
+    StoreEvent as Fed, StoreKeys, Watch,
 };
 use tower::service_fn;
 
@@ -114,7 +114,7 @@ async fn put(store: Store, request: Request<Put>) -> Result<Response<Answer>, St
     let Put { key, value } = request.into_inner();
     let change = Change {
         key: ResourceKey::new(KIND, MESH, text(&key)?),
-        expect: Expect::Any,
+        expect: KeyPrecondition::Any,
         op: Op::Put {
             labels: [].into(),
             spec: value,

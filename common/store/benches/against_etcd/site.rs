@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::accounts::{cpu_seconds, resident_mib};
 use crate::api::{Answer, Client};
+use torii_testing::proc_stats::{cpu_seconds, resident_mib};
 
 /// Time limit for a cluster to get into a state before the benchmark gives up.
 const PATIENCE: Duration = Duration::from_secs(120);

@@ -16,9 +16,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use crate::disk::frame::{HEADER, Scan, invalid, open_record, seal_record};
+use crate::disk::fs::{settle, sync_directory};
 use crate::disk::{DiskWrite, LogScan, Slot};
 use crate::error::OpenError;
-use crate::files::{settle, sync_directory};
 
 /// Bytes of a record in one value.
 const CHUNK: usize = 4096;
@@ -329,4 +329,4 @@ fn opening(path: &Path, error: &sled::Error) -> OpenError {
 mod tests;
 
 #[cfg(test)]
-mod power;
+mod power_loss_tests;

@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::cluster::members::Node;
+use crate::cluster::peer::client::decode;
+use crate::cluster::peer::rpc::PeerRpc;
 use crate::error::Error;
-use crate::handle::route::peer;
+use crate::handle::forward::peer;
 use crate::handle::{Inner, Store};
-use crate::members::Node;
-use crate::peer::call::PeerCall;
-use crate::peer::client::decode;
 
 /// Time limit for the answer of the leader.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -21,7 +21,7 @@ const IDLE: Duration = Duration::from_secs(5);
 
 /// A voter that the leader does not reach: it gets no entries, and at the next failure the majority may be missing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UnreachedVoter {
+pub struct UnreachableVoter {
     /// Name of the node.
     pub name: String,
     /// Address at which the leader looks for it.
@@ -40,7 +40,7 @@ impl Store {
     /// # Errors
     /// [`Error::Retry`] when no leader says it: then nobody knows.
     pub async fn who_differs(&self) -> Result<Vec<String>, Error> {
-        self.ask_leader(PeerCall::Differing, Inner::who_differs)
+        self.ask_leader(PeerRpc::Differing, Inner::who_differs)
             .await
     }
 
@@ -48,13 +48,13 @@ impl Store {
     ///
     /// # Errors
     /// [`Error::Retry`] when no leader says it: then nobody knows.
-    pub async fn unreached(&self) -> Result<Vec<UnreachedVoter>, Error> {
-        self.ask_leader(PeerCall::Unreached, Inner::unreached).await
+    pub async fn unreached(&self) -> Result<Vec<UnreachableVoter>, Error> {
+        self.ask_leader(PeerRpc::Unreached, Inner::unreached).await
     }
 
     async fn ask_leader<T: DeserializeOwned>(
         &self,
-        call: PeerCall,
+        call: PeerRpc,
         own: impl FnOnce(&Inner) -> T,
     ) -> Result<T, Error> {
         let unknown = |reason: &str| self.inner.stopped_or_retry(reason);
@@ -79,7 +79,7 @@ impl Inner {
         nodes.iter().map(|node| node.name.clone()).collect()
     }
 
-    pub(super) fn unreached(&self) -> Vec<UnreachedVoter> {
+    pub(super) fn unreached(&self) -> Vec<UnreachableVoter> {
         let idleness = self.peers.idleness();
         let members = self.members.borrow();
         let voters = members.nodes.iter().filter(|node| node.voter);
@@ -87,7 +87,7 @@ impl Inner {
             let idleness = idleness.get(&node.id);
             idleness.is_some_and(|idleness| *idleness >= IDLE)
         });
-        let unreached = idle.map(|node| UnreachedVoter {
+        let unreached = idle.map(|node| UnreachableVoter {
             name: node.name.clone(),
             address: node.address.clone(),
         });
@@ -102,20 +102,20 @@ mod tests {
 
     use super::*;
     use crate::PeerService;
+    use crate::cluster::members::Member;
+    use crate::cluster::peer::rpc::RpcError;
+    use crate::cluster::peer::transport::{CallFuture, Messages, PeerTransport};
     use crate::config::StoreConfig;
-    use crate::keys::StoreKeys;
-    use crate::members::Member;
-    use crate::peer::call::CallError;
-    use crate::peer::transport::{CallFuture, Messages, PeerTransport};
+    use crate::disk::encryption::StoreKeys;
 
     /// Nodes in one process that ask each other directly.
     #[derive(Clone, Default)]
     struct Near(Arc<Mutex<BTreeMap<u64, PeerService>>>);
 
     impl Messages for Near {
-        fn call(&self, peer: &Member, call: PeerCall) -> CallFuture {
+        fn call(&self, peer: &Member, call: PeerRpc) -> CallFuture {
             let service = self.0.lock().unwrap().get(&peer.id).cloned();
-            let failed = |peer: String, reason: String| CallError::NotSent { peer, reason };
+            let failed = |peer: String, reason: String| RpcError::NotSent { peer, reason };
             let (target, peer) = (peer.id, peer.name.clone());
             Box::pin(async move {
                 let Some(service) = service else {

@@ -8,9 +8,9 @@ use openraft::{ChangeMembers, ServerState};
 use tokio::sync::MutexGuard;
 use tokio::time::timeout;
 
+use crate::cluster::members::Member;
 use crate::error::Error;
 use crate::handle::Store;
-use crate::members::Member;
 use crate::raft::types::Peer;
 
 type Failed = RaftError<u64, ClientWriteError<u64, Peer>>;

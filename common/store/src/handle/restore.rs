@@ -3,9 +3,9 @@
 use jiff::Timestamp;
 use torii_resource::{Resource, ResourceKey, Revision};
 
-use crate::command::{Committed, RestoreStep, Task};
 use crate::error::Error;
 use crate::handle::Store;
+use crate::state::command::{Committed, RestoreStep, Task};
 
 /// Restore of a backup whose parts were laid aside.
 #[derive(Clone, Debug)]

@@ -2,15 +2,15 @@
 
 use openraft::{EntryPayload, Membership, RaftMetrics, ServerState};
 
-use crate::codec;
+use crate::cluster::peer::rpc::{PeerRpc, RpcError};
+use crate::cluster::peer::transport::PeerTransport;
 use crate::config::StoreConfig;
-use crate::digest::Digest;
+use crate::disk::codec;
 use crate::error::OpenError;
 use crate::handle::Store;
-use crate::peer::call::{CallError, PeerCall};
-use crate::peer::transport::PeerTransport;
 use crate::raft::types::{Entry, LogId, Peer};
-use crate::simulated::SimMachine;
+use crate::sim::simulated::SimMachine;
+use crate::state::digest::Digest;
 
 /// A place in the log: the term that an entry was made in, its leader, and its index. A term may have several leaders,
 /// one after another, in the order of their numbers.
@@ -26,7 +26,7 @@ pub struct LogPosition {
 
 /// An entry without its contents.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct EntryMark {
+pub struct EntrySummary {
     /// Position in the log.
     pub at: LogPosition,
     /// Checksum of the contents.
@@ -68,7 +68,7 @@ pub struct NodeProbe {
 
 /// Something that Raft would do at a time of its own choosing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lever {
+pub enum RaftTrigger {
     /// Campaign.
     Elect,
     /// Write a snapshot.
@@ -93,25 +93,25 @@ impl Store {
     /// Answers a peer's call, if this is the node that is meant.
     ///
     /// # Errors
-    /// [`CallError::Refused`] when it was refused before anything was done.
-    pub async fn answer(&self, target: u64, call: PeerCall) -> Result<Vec<u8>, CallError> {
+    /// [`RpcError::Refused`] when it was refused before anything was done.
+    pub async fn answer(&self, target: u64, call: PeerRpc) -> Result<Vec<u8>, RpcError> {
         let answer = self.service().answer(target, call).await;
-        answer.map_err(|status| CallError::Refused {
+        answer.map_err(|status| RpcError::Refused {
             peer: self.inner.node.to_string(),
             reason: status.message().to_owned(),
         })
     }
 
     /// Pulls a lever. Does not wait for what follows.
-    pub async fn pull(&self, lever: Lever) {
-        if lever == Lever::Elect && !self.inner.standing.is_full() {
+    pub async fn pull(&self, lever: RaftTrigger) {
+        if lever == RaftTrigger::Elect && !self.inner.standing.is_full() {
             return;
         }
         let trigger = self.inner.raft.trigger();
         let pulled = match lever {
-            Lever::Elect => trigger.elect().await,
-            Lever::Snapshot => trigger.snapshot().await,
-            Lever::Purge(index) => trigger.purge_log(index).await,
+            RaftTrigger::Elect => trigger.elect().await,
+            RaftTrigger::Snapshot => trigger.snapshot().await,
+            RaftTrigger::Purge(index) => trigger.purge_log(index).await,
         };
         if let Err(error) = pulled {
             tracing::debug!(%error, ?lever, "Raft has stopped");
@@ -148,7 +148,7 @@ impl Store {
     }
 
     /// The entries that the node's log has from an index on.
-    pub fn entries(&self, from: u64) -> Vec<EntryMark> {
+    pub fn entries(&self, from: u64) -> Vec<EntrySummary> {
         let entries = self.inner.reader.entries_from(from);
         entries.iter().map(mark).collect()
     }
@@ -168,7 +168,7 @@ fn voters(membership: &Membership<u64, Peer>) -> Vec<Vec<u64>> {
         .collect()
 }
 
-pub(crate) fn mark(entry: &Entry) -> EntryMark {
+pub(crate) fn mark(entry: &Entry) -> EntrySummary {
     let digest = match &entry.payload {
         EntryPayload::Blank => 0,
         EntryPayload::Normal(payload) => {
@@ -182,7 +182,7 @@ pub(crate) fn mark(entry: &Entry) -> EntryMark {
             crc32fast::hash(&codec::encode(membership).unwrap_or_default())
         }
     };
-    EntryMark {
+    EntrySummary {
         at: position(&entry.log_id),
         digest,
         voters: match &entry.payload {

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use crate::cluster::peer::rpc::PeerRpc;
 use crate::error::Error;
 use crate::handle::Store;
-use crate::handle::route::peer;
-use crate::peer::call::PeerCall;
+use crate::handle::forward::peer;
 use crate::raft::types::Raft;
 
 /// Whether this leader is silent because a transfer is in progress. A clone is another handle.
@@ -77,7 +77,7 @@ impl Store {
             other.await.is_ok_and(|now| now.leader == Some(target))
         };
         let member = peer(&member);
-        let asked = self.inner.peers.call(target, &member, PeerCall::TimeoutNow);
+        let asked = self.inner.peers.call(target, &member, PeerRpc::TimeoutNow);
         let patience = timing.election_max * 4;
         // Only the election counts: the answer may be lost.
         let (_, elected) = tokio::join!(timeout(patience, asked), timeout(patience, elected));

@@ -2,10 +2,10 @@
 
 use torii_resource::Revision;
 
-use crate::command::Proposal;
 use crate::error::Error;
 use crate::handle::Store;
 use crate::state::View;
+use crate::state::command::Proposal;
 
 /// Number of times that a change is worked out before a conflict is returned.
 const ATTEMPTS: usize = 8;

@@ -1,7 +1,7 @@
 //! openraft's log on a [`Disk`]: the newest entries in memory as well, everything written by the disk thread.
 #![expect(clippy::result_large_err, reason = "openraft's error types")]
 
-mod look;
+mod pointers;
 mod tail;
 
 use std::fmt::Debug;
@@ -13,15 +13,15 @@ use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{EntryPayload, ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
 
-use crate::codec;
+use crate::disk::codec;
+use crate::disk::writer::DiskWriter;
 use crate::disk::{Disk, DiskWrite, LogScan, Slot};
-use crate::failpoint;
-use crate::ground::blocking;
-use crate::raft::durable::Durable;
+use crate::env::blocking;
+use crate::raft::flush_progress::FlushProgress;
 use crate::raft::log::tail::{Tail, lock};
-use crate::raft::snapshot::SnapshotFolder;
+use crate::raft::snapshot::SnapshotStore;
 use crate::raft::types::{Entry, LogId, StorageError, Types, Vote, storage_error};
-use crate::writer::DiskWriter;
+use crate::sim::failpoint;
 
 /// Bytes of entries that travel in one append, about; a single larger entry travels alone.
 const APPEND_BYTES: usize = 1 << 20;
@@ -34,9 +34,9 @@ pub(crate) struct LogStore {
     node: u64,
     writer: DiskWriter,
     disk: Arc<dyn Disk>,
-    snapshots: Arc<SnapshotFolder>,
+    snapshots: Arc<SnapshotStore>,
     tail: Arc<Mutex<Tail>>,
-    /// See [`Ground::simulated`](crate::ground::Ground::simulated).
+    /// See [`StoreEnv::simulated`](crate::ground::Ground::simulated).
     simulated: bool,
 }
 
@@ -57,7 +57,7 @@ impl LogStore {
         disk: Arc<dyn Disk>,
         found: &LogScan,
         writer: DiskWriter,
-        snapshots: Arc<SnapshotFolder>,
+        snapshots: Arc<SnapshotStore>,
         simulated: bool,
     ) -> io::Result<Self> {
         let purged = purged(found)?;
@@ -92,7 +92,7 @@ impl LogStore {
             purged,
             last,
             first: next,
-            durable: Durable::new(end),
+            durable: FlushProgress::new(end),
             synced,
             ..Tail::default()
         };
@@ -107,7 +107,7 @@ impl LogStore {
     }
 
     /// Progress of this log on its disk.
-    pub(crate) fn durable(&self) -> Durable {
+    pub(crate) fn durable(&self) -> FlushProgress {
         lock(&self.tail).durable.clone()
     }
 
@@ -251,7 +251,7 @@ impl RaftLogStorage<Types> for LogStore {
             storage_error(ErrorSubject::Vote, ErrorVerb::Write, error)
         };
         #[cfg(feature = "mutants")]
-        if crate::mutants::is(crate::mutants::Mutant::VoteNotPersisted) {
+        if crate::sim::mutants::is(crate::sim::mutants::Mutant::VoteNotPersisted) {
             lock(&self.tail).vote = Some(*vote);
             return Ok(());
         }
@@ -443,7 +443,7 @@ pub(crate) fn purged(found: &LogScan) -> io::Result<Option<LogId>> {
 /// ask for a new term first. Nobody else goes by that mark of a vote for this node.
 fn retired(mut vote: Vote, node: u64) -> Vote {
     #[cfg(feature = "mutants")]
-    if crate::mutants::is(crate::mutants::Mutant::LeaderSurvivesRestart) {
+    if crate::sim::mutants::is(crate::sim::mutants::Mutant::LeaderSurvivesRestart) {
         return vote;
     }
     vote.committed &= vote.leader_id.node_id != node;

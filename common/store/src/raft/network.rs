@@ -1,7 +1,7 @@
 //! openraft's network over the peer service.
 #![expect(clippy::result_large_err, reason = "openraft's error types")]
 
-mod sending;
+mod snapshot_sender;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,16 +20,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
-use crate::codec;
+use crate::cluster::peer::append_stream::AppendStream;
+use crate::cluster::peer::client::{Peers, decode};
+use crate::cluster::peer::rpc::{PeerRpc, RpcError};
+use crate::cluster::rollback_check::{AckedState, PeerAcks, RollbackCheckRequest};
+use crate::disk::codec;
 use crate::metrics;
-use crate::peer::call::{CallError, PeerCall};
-use crate::peer::client::{Peers, decode};
-use crate::peer::line::Line;
-use crate::raft::durable::Durable;
+use crate::raft::flush_progress::FlushProgress;
 use crate::raft::log::size;
-use crate::raft::network::sending::Sent;
+use crate::raft::network::snapshot_sender::SendOutcome;
 use crate::raft::types::{LogId, Peer, Snapshot, Types, Vote, any_error};
-use crate::recall::{Promise, Promises, RecallQuestion};
 
 /// openraft gives an append the time of one heartbeat, then sends it again. An append of more bytes than this goes on
 /// in the background instead, and the repetition picks up its answer: else a large command could never get through.
@@ -46,9 +46,9 @@ pub(crate) struct Network {
     pub(crate) this: u64,
     pub(crate) peers: Arc<Peers>,
     /// Promises that peers have made to this node.
-    pub(crate) promises: Arc<Promises>,
+    pub(crate) promises: Arc<PeerAcks>,
     /// Progress of this node's own log on its disk.
-    pub(crate) durable: Durable,
+    pub(crate) durable: FlushProgress,
     /// A leader whose disk takes longer falls silent, so that another is elected.
     pub(crate) longest_stall: Duration,
     /// Last index that each peer has ever acknowledged: for a bug only.
@@ -83,11 +83,11 @@ impl RaftNetworkFactory<Types> for Network {
 pub(crate) struct PeerNetwork {
     link: Link,
     /// For everything but large appends.
-    line: Option<Line>,
+    line: Option<AppendStream>,
     this: u64,
-    promises: Arc<Promises>,
+    promises: Arc<PeerAcks>,
     slow: Option<Slow>,
-    durable: Durable,
+    durable: FlushProgress,
     longest_stall: Duration,
     #[cfg(feature = "mutants")]
     acknowledged: Arc<std::sync::Mutex<std::collections::BTreeMap<u64, u64>>>,
@@ -113,7 +113,7 @@ struct Link {
 impl PeerNetwork {
     #[cfg(feature = "mutants")]
     fn stale(&self, last: Option<LogId>) -> Option<AppendEntriesResponse<u64>> {
-        let bug = crate::mutants::is(crate::mutants::Mutant::StaleAcknowledgement);
+        let bug = crate::sim::mutants::is(crate::sim::mutants::Mutant::StaleAcknowledgement);
         let acknowledged = self.acknowledged.lock().ok()?;
         let held = acknowledged.get(&self.link.target)?;
         (bug && last?.index <= *held).then_some(AppendEntriesResponse::Success)
@@ -155,7 +155,7 @@ impl PeerNetwork {
     }
 
     /// Tells a peer that it lacks what it has acknowledged: it stops then.
-    async fn denied(&self, promise: Promise) -> RPCError<u64, Peer, RaftError<u64>> {
+    async fn denied(&self, promise: AckedState) -> RPCError<u64, Peer, RaftError<u64>> {
         let Link {
             peers,
             target,
@@ -164,7 +164,7 @@ impl PeerNetwork {
         metrics::entries_denied();
         let last = promise.last.map(|last| last.index);
         tracing::error!(peer = %peer.name, ?last, "a peer does not have what it acknowledged; it is not believed");
-        let question = RecallQuestion {
+        let question = RollbackCheckRequest {
             from: self.this,
             remembered: Some(promise),
         };
@@ -251,7 +251,7 @@ impl RaftNetwork<Types> for PeerNetwork {
         #[cfg(feature = "mutants")]
         self.remember(last, &answer);
         #[cfg(feature = "mutants")]
-        if crate::mutants::is(crate::mutants::Mutant::LeaderDoesNotWaitForItself) {
+        if crate::sim::mutants::is(crate::sim::mutants::Mutant::LeaderDoesNotWaitForItself) {
             return Ok(answer);
         }
         // With this answer openraft may count this node and the peer: the entries must be on both disks.
@@ -281,7 +281,7 @@ impl RaftNetwork<Types> for PeerNetwork {
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
-    ) -> Sent {
+    ) -> SendOutcome {
         tokio::select! {
             closed = cancel => Err(closed.into()),
             sent = self.send_snapshot(vote, snapshot, &option) => sent,
@@ -293,7 +293,7 @@ impl RaftNetwork<Types> for PeerNetwork {
         rpc: VoteRequest<u64>,
         _option: RPCOption,
     ) -> Result<VoteResponse<u64>, RPCError<u64, Peer, RaftError<u64>>> {
-        let answer: VoteResponse<u64> = self.link.ask(PeerCall::Vote(encode(&rpc)?.into())).await?;
+        let answer: VoteResponse<u64> = self.link.ask(PeerRpc::Vote(encode(&rpc)?.into())).await?;
         if answer.vote_granted {
             self.promises.note(self.link.target, rpc.vote, None);
         }
@@ -307,14 +307,14 @@ impl RaftNetwork<Types> for PeerNetwork {
 
 impl Link {
     async fn append(&self, rpc: AppendEntriesRequest<Types>) -> AppendResult {
-        let call = PeerCall::Append(encode(&rpc)?.into());
+        let call = PeerRpc::Append(encode(&rpc)?.into());
         drop(rpc);
         self.ask(call).await
     }
 
     async fn ask<T: DeserializeOwned, E: std::error::Error + DeserializeOwned>(
         &self,
-        call: PeerCall,
+        call: PeerRpc,
     ) -> Result<T, RPCError<u64, Peer, E>> {
         self.understand(self.peers.call(self.target, &self.peer, call).await)
     }
@@ -322,7 +322,7 @@ impl Link {
     /// The peer's answer, or openraft's error from there, or ours from here.
     fn understand<T: DeserializeOwned, E: std::error::Error + DeserializeOwned>(
         &self,
-        reply: Result<Vec<u8>, CallError>,
+        reply: Result<Vec<u8>, RpcError>,
     ) -> Result<T, RPCError<u64, Peer, E>> {
         let reply = reply.map_err(|error| call_error(&error))?;
         let result: Result<T, E> =
@@ -339,12 +339,12 @@ fn network<E: std::error::Error>(error: &dyn std::fmt::Display) -> RPCError<u64,
     RPCError::Network(NetworkError::new(&any_error(error)))
 }
 
-fn call_error<E: std::error::Error>(error: &CallError) -> RPCError<u64, Peer, E> {
+fn call_error<E: std::error::Error>(error: &RpcError) -> RPCError<u64, Peer, E> {
     match error {
-        CallError::NotSent { .. } | CallError::Refused { .. } => {
+        RpcError::NotSent { .. } | RpcError::Refused { .. } => {
             RPCError::Unreachable(Unreachable::new(&any_error(error)))
         }
-        CallError::Lost { .. } => network(error),
+        RpcError::Lost { .. } => network(error),
     }
 }
 

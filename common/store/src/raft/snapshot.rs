@@ -1,25 +1,27 @@
 //! Snapshots on disk: written beside, synced, renamed, directory synced; verified before they are believed.
 
-mod arriving;
+pub(crate) mod encrypted;
 mod file;
 mod format;
-pub(crate) mod parts;
-pub(crate) mod sealed;
+pub(crate) mod framing;
+mod receiver;
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::failpoint;
-use crate::files::StoreFolder;
-use crate::keys::StoreKeys;
+use crate::disk::encryption::StoreKeys;
+use crate::disk::fs::StoreDir;
 use crate::raft::snapshot::format::{load, write};
-use crate::raft::snapshot::parts::invalid;
+use crate::raft::snapshot::framing::invalid;
 use crate::raft::types::{LogId, SnapshotMeta};
+use crate::sim::failpoint;
 
-pub(crate) use crate::raft::snapshot::arriving::{Arrived, Arriving, Chunk, SnapshotIdentity};
 pub(crate) use crate::raft::snapshot::file::SnapshotFile;
 pub(crate) use crate::raft::snapshot::format::Saved;
+pub(crate) use crate::raft::snapshot::receiver::{
+    Chunk, ChunkAck, SnapshotIdentity, SnapshotReceiver,
+};
 
 const CURRENT: &str = "current.snapshot";
 /// A second name of a snapshot that has arrived and that the log was purged for, before it is installed.
@@ -29,8 +31,8 @@ const TEMPORARY: &str = ".tmp";
 
 /// The folder with the one current snapshot of a node.
 #[derive(Debug)]
-pub(crate) struct SnapshotFolder {
-    folder: Arc<dyn StoreFolder>,
+pub(crate) struct SnapshotStore {
+    folder: Arc<dyn StoreDir>,
     keys: StoreKeys,
     current: Mutex<Option<SnapshotMeta>>,
     /// The file that the newest snapshot from a peer arrives in.
@@ -39,14 +41,14 @@ pub(crate) struct SnapshotFolder {
     next: AtomicU64,
 }
 
-impl SnapshotFolder {
+impl SnapshotStore {
     /// Opens the folder, removes what an interrupted writer left, and loads the current snapshot. `purged` is how far
     /// the log was purged: what is purged must be in the snapshot.
     ///
     /// # Errors
     /// `InvalidData` when the snapshot is damaged.
     pub(crate) fn open(
-        folder: Arc<dyn StoreFolder>,
+        folder: Arc<dyn StoreDir>,
         purged: Option<LogId>,
         keys: StoreKeys,
     ) -> io::Result<(Self, Option<(SnapshotMeta, Saved)>)> {
@@ -214,7 +216,7 @@ fn last(loaded: Option<&(SnapshotMeta, Saved)>) -> Option<LogId> {
 
 /// Finds the last entry in the newest good snapshot of a folder.
 #[cfg(feature = "simulation")]
-pub(crate) fn reach(folder: &dyn StoreFolder) -> Option<LogId> {
+pub(crate) fn reach(folder: &dyn StoreDir) -> Option<LogId> {
     let snapshots = [CURRENT, ARRIVED].map(|name| format::open(folder, name).ok());
     let reached = snapshots
         .into_iter()

@@ -6,26 +6,26 @@ use openraft::testing::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
 use crate::disk::Disk;
-use crate::disk::journaled::JournaledDisk;
-use crate::feed::{Bounds, Feed};
-use crate::files::SystemFolder;
-use crate::keys::StoreKeys;
+use crate::disk::encryption::StoreKeys;
+use crate::disk::fs::OsDir;
+use crate::disk::wal_disk::WalDisk;
+use crate::disk::writer::DiskWriter;
 use crate::raft::log::LogStore;
-use crate::raft::machine::StateMachine;
-use crate::raft::snapshot::SnapshotFolder;
+use crate::raft::snapshot::SnapshotStore;
+use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{StorageError, Types};
-use crate::writer::DiskWriter;
+use crate::watch::{RetentionLimits, WatchHub};
 
 struct Builder;
 
 impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {
         let folder = tempfile::tempdir().unwrap();
-        let (disk, found) = JournaledDisk::open(&folder.path().join("log")).unwrap();
+        let (disk, found) = WalDisk::open(&folder.path().join("log")).unwrap();
         let disk: Arc<dyn Disk> = Arc::new(disk);
         let (writer, _thread) = DiskWriter::start(Arc::clone(&disk)).unwrap();
-        let (snapshots, loaded) = SnapshotFolder::open(
-            Arc::new(SystemFolder::new(folder.path().join("snapshots"))),
+        let (snapshots, loaded) = SnapshotStore::open(
+            Arc::new(OsDir::new(folder.path().join("snapshots"))),
             None,
             StoreKeys::from_secret([7; 32]),
         )
@@ -35,7 +35,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
         let machine = StateMachine::new(
             snapshots,
             loaded,
-            Feed::new(Bounds {
+            WatchHub::new(RetentionLimits {
                 batches: 16,
                 bytes: 1 << 20,
                 age: None,
@@ -59,15 +59,18 @@ async fn a_snapshot_waits_for_room_on_a_full_disk_as_long_as_the_store_runs() {
     use rand08::SeedableRng as _;
 
     let random = rand08::rngs::SmallRng::seed_from_u64(1);
-    let disk = crate::files::sim::SimFolder::new(Arc::new(std::sync::Mutex::new(random)));
+    let disk = crate::disk::fs::sim::SimDir::new(Arc::new(std::sync::Mutex::new(random)));
     let keys = StoreKeys::from_secret([7; 32]);
-    let (folder, _) = SnapshotFolder::open(Arc::new(disk.clone()), None, keys.clone()).unwrap();
-    let bounds = Bounds {
+    let (folder, _) = SnapshotStore::open(Arc::new(disk.clone()), None, keys.clone()).unwrap();
+    let bounds = RetentionLimits {
         batches: 1,
         bytes: 1,
         age: None,
     };
-    let (feed, durable) = (Feed::new(bounds), crate::raft::durable::Durable::default());
+    let (feed, durable) = (
+        WatchHub::new(bounds),
+        crate::raft::flush_progress::FlushProgress::default(),
+    );
     let mut machine = StateMachine::new(Arc::new(folder), None, feed, durable, keys, true);
     let mut tasks = tokio::task::JoinSet::new();
     disk.set_full(true);

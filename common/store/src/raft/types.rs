@@ -8,13 +8,13 @@ use bytes::Bytes;
 use openraft::{AnyError, ErrorSubject, ErrorVerb};
 use serde::{Deserialize, Serialize};
 
-use crate::codec::{self, CodecError};
-use crate::command::{Committed, LogCommand};
+use crate::cluster::members::Member;
+use crate::disk::codec::{self, CodecError};
+use crate::disk::encryption::{StoreKeyError, StoreKeys};
 use crate::error::Error;
-use crate::keys::{StoreKeyError, StoreKeys};
-use crate::members::Member;
 use crate::raft::runtime::Runtime;
 use crate::raft::snapshot::SnapshotFile;
+use crate::state::command::{Committed, LogCommand};
 
 /// Context that a command is sealed in.
 const COMMAND: &[u8] = b"command";

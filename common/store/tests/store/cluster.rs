@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::support::{Cluster, copy_folder, eventually, expecting, key, put, written};
 use tokio::time::timeout;
 use torii_resource::Revision;
-use torii_store::{Error, Expect, FeedEvent, Member, Once, OpenError, PeerTransport, Store};
+use torii_store::{
+    Error, IdempotencyKey, KeyPrecondition, Member, OpenError, PeerTransport, Store, StoreEvent,
+};
+use torii_store_tests::{Cluster, copy_folder, eventually, expecting, key, put, written};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_takes_writes_and_reads_its_own() {
@@ -24,7 +26,9 @@ async fn every_node_takes_writes_and_reads_its_own() {
     }
     let follower = cluster.store(cluster.follower().await);
     let found = Revision(1);
-    let conflict = follower.propose(expecting("r1", "2", Expect::Absent)).await;
+    let conflict = follower
+        .propose(expecting("r1", "2", KeyPrecondition::Absent))
+        .await;
     assert_eq!(
         conflict,
         Err(Error::Conflict {
@@ -134,7 +138,7 @@ async fn a_node_that_lags_behind_the_log_gets_the_snapshot() {
     assert_eq!(view, other.linearizable().await.unwrap());
     let snapshot = watch.next().await;
     assert!(
-        matches!(snapshot, Some(FeedEvent::Snapshot(_))),
+        matches!(snapshot, Some(StoreEvent::Snapshot(_))),
         "{snapshot:?}"
     );
     // And it is a full member again: it survives a restart, and a majority can be formed with it.
@@ -211,7 +215,7 @@ async fn a_node_whose_data_are_damaged_joins_anew() {
         "{opened:?}"
     );
 
-    torii_store::quarantine::set_aside(&config).unwrap();
+    torii_store::disk::quarantine::set_aside(&config).unwrap();
     cluster.run(lost).await;
     let fresh = cluster.store(lost);
     let id = fresh.members().borrow().this;
@@ -274,7 +278,7 @@ async fn an_old_copy_of_a_nodes_data_is_refused() {
     cluster.stop(node).await;
     // The others go on, and the node can join anew.
     written(&cluster.stores()[0], put("c", "1")).await;
-    torii_store::quarantine::set_aside(&cluster.config(node)).unwrap();
+    torii_store::disk::quarantine::set_aside(&cluster.config(node)).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -360,7 +364,7 @@ async fn a_write_that_is_sent_again_with_its_key_is_done_once() {
     let once = async |node: usize| {
         let store = cluster.store(node);
         eventually("a write", async || {
-            let key = Once::new("key-1", &[b"a=1"]).unwrap();
+            let key = IdempotencyKey::new("key-1", &[b"a=1"]).unwrap();
             store.propose_once(&key, put("a", "1")).await.ok()
         })
         .await

@@ -9,12 +9,12 @@ use tracing::{Dispatch, Event, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 
 use torii_store::{
-    CallError, CallFuture, Error, Member, Messages, PeerCall, PeerTransport, Store, StoreConfig,
+    CallFuture, Error, Member, Messages, PeerRpc, PeerTransport, RpcError, Store, StoreConfig,
     StoreKeys,
 };
 use torii_telemetry::log::is_harmless;
 
-use crate::support::{eventually, put, written};
+use torii_store_tests::{eventually, put, written};
 
 /// Places in openraft's code whose errors the log leaves out.
 #[derive(Clone, Default)]
@@ -33,10 +33,10 @@ impl<S: Subscriber> Layer<S> for Harmless {
 struct Near(Arc<Mutex<BTreeMap<u64, Store>>>);
 
 impl Messages for Near {
-    fn call(&self, peer: &Member, call: PeerCall) -> CallFuture {
+    fn call(&self, peer: &Member, call: PeerRpc) -> CallFuture {
         let (store, peer) = (self.0.lock().unwrap().get(&peer.id).cloned(), peer.clone());
         Box::pin(async move {
-            let away = CallError::NotSent {
+            let away = RpcError::NotSent {
                 peer: peer.name,
                 reason: "it is not up".to_owned(),
             };

@@ -4,4 +4,3 @@ mod cluster;
 mod harmless;
 mod rotation;
 mod single;
-mod support;

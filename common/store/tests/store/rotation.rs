@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::support::{Cluster, eventually, put, written};
 use tokio::time::timeout;
 use torii_resource::Revision;
-use torii_store::{Error, Member, NotRotated, Store, StoreConfig};
+use torii_store::{Error, KeyRotationError, Member, Store, StoreConfig};
+use torii_store_tests::{Cluster, eventually, put, written};
 
 /// The fourth node joins later. It starts with the key that the cluster began with.
 fn joining(config: &mut StoreConfig) {
@@ -78,13 +78,13 @@ async fn while_a_node_is_missing_no_key_is_made_and_the_answer_names_it() {
     for store in cluster.stores() {
         let refused = eventually("a definite answer", async || {
             match store.rotate_keys().await {
-                Err(NotRotated::Store(Error::Retry { .. })) => None,
+                Err(KeyRotationError::Store(Error::Retry { .. })) => None,
                 answer => Some(answer.unwrap_err()),
             }
         })
         .await;
         let words = refused.to_string();
-        assert!(matches!(refused, NotRotated::Missing(_)), "{words}");
+        assert!(matches!(refused, KeyRotationError::Missing(_)), "{words}");
         assert!(words.contains(&cluster.members[missing].name), "{words}");
         assert!(words.contains("torii global members remove"), "{words}");
     }

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::support::{eventually, expecting, key, put, single};
 use bytes::Bytes;
 use torii_resource::Revision;
-use torii_store::{Error, Expect, FeedEvent, NotRotated, OpenError, Outcome, Proposal};
+use torii_store::{
+    Error, KeyPrecondition, KeyRotationError, OpenError, Outcome, Proposal, StoreEvent,
+};
+use torii_store_tests::{eventually, expecting, key, put, single};
 
 #[tokio::test]
 async fn what_was_acknowledged_is_there_after_a_restart() {
@@ -97,7 +99,7 @@ async fn conflicts_refusals_and_writes_without_effect_change_nothing() {
     let store = single(folder.path(), |_| {}).await.unwrap();
     store.propose(put("a", "1")).await.unwrap();
     let conflict = store
-        .propose(expecting("a", "2", Expect::Absent))
+        .propose(expecting("a", "2", KeyPrecondition::Absent))
         .await
         .unwrap_err();
     let found = Revision(1);
@@ -134,11 +136,11 @@ async fn every_watcher_sees_every_revision_once_and_a_slow_one_a_snapshot() {
                 let mut seen = Revision::ZERO;
                 while seen < Revision(100) {
                     match watch.next().await.unwrap() {
-                        FeedEvent::Batch(batch) => {
+                        StoreEvent::Batch(batch) => {
                             assert_eq!(batch.revision, seen.next());
                             seen = batch.revision;
                         }
-                        FeedEvent::Snapshot(view) => {
+                        StoreEvent::Snapshot(view) => {
                             assert!(view.revision() > seen);
                             seen = view.revision();
                         }
@@ -153,13 +155,13 @@ async fn every_watcher_sees_every_revision_once_and_a_slow_one_a_snapshot() {
     for watcher in quick {
         watcher.await.unwrap();
     }
-    let Some(FeedEvent::Snapshot(view)) = slow.next().await else {
+    let Some(StoreEvent::Snapshot(view)) = slow.next().await else {
         panic!("a batch that the ring cannot hold any more")
     };
     assert_eq!(view.revision(), Revision(100));
     store.propose(put("a", "last")).await.unwrap();
     assert!(
-        matches!(slow.next().await, Some(FeedEvent::Batch(batch)) if batch.revision == Revision(101))
+        matches!(slow.next().await, Some(StoreEvent::Batch(batch)) if batch.revision == Revision(101))
     );
     store.shutdown().await;
     assert!(slow.next().await.is_none());
@@ -230,7 +232,7 @@ async fn a_new_key_that_cannot_be_kept_is_not_used() {
     std::fs::create_dir(&obstacle).unwrap();
     let refused = store.rotate_keys().await;
     assert!(
-        matches!(refused, Err(NotRotated::Missing(_))),
+        matches!(refused, Err(KeyRotationError::Missing(_))),
         "{refused:?}"
     );
     assert_eq!(store.keys(), [key]);

@@ -1,11 +1,11 @@
 use std::sync::Arc;
 
-use torii_api::change::{create, create_secret};
-use torii_auth::{Family, SigningKey};
+use torii_api::resources::system_change::{create, create_secret};
+use torii_auth::{SigningKey, TokenFamily};
+use torii_kds::scope::Variant;
 use torii_resource::kinds::Mesh;
 use torii_resource::{Kind, Resource, Revision};
-use torii_store::{FeedEvent, Proposal, Store, StoreConfig};
-use torii_sync::scope::Variant;
+use torii_store::{Proposal, Store, StoreConfig, StoreEvent};
 
 use super::Encoder;
 
@@ -34,7 +34,7 @@ async fn zones_share_one_form_of_a_state_and_of_a_batch() {
     assert!(Arc::ptr_eq(&first(Variant::Torii), &first(Variant::Torii)));
     assert!(!Arc::ptr_eq(&first(Variant::Torii), &first(Variant::Plain)));
 
-    let Some(FeedEvent::Batch(batch)) = watch.next().await else {
+    let Some(StoreEvent::Batch(batch)) = watch.next().await else {
         panic!()
     };
     let changed = || {
@@ -60,9 +60,9 @@ async fn a_private_key_of_zone_tokens_stays_here_and_a_key_of_users_is_not_sent_
         .unwrap();
     let key = SigningKey::generate().unwrap().to_pem().unwrap();
     let changes = vec![
-        create_secret(Family::Zone.signing_key(1), &key),
-        create_secret(Family::Zone.signing_key(2), "not a key"),
-        create_secret(Family::User.signing_key(1), &key),
+        create_secret(TokenFamily::Zone.signing_key(1), &key),
+        create_secret(TokenFamily::Zone.signing_key(2), "not a key"),
+        create_secret(TokenFamily::User.signing_key(1), &key),
     ];
     let proposal = Proposal {
         changes,

@@ -1,16 +1,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_kds::WireKey;
+use torii_kds::receiver::{Transaction, TypeChange};
+use torii_kds::scope::SyncOrigin;
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
 use torii_resource::kinds::{Mesh, MeshGateway, ZoneIngress};
 use torii_resource::meta::label;
 use torii_resource::name::hashed;
 use torii_resource::{Kind, KindName, Resource, ResourceKey};
-use torii_store::{Expect, Op, Proposal, Store, StoreConfig, View};
-use torii_sync::WireKey;
-use torii_sync::receiver::{Transaction, TypeChange};
-use torii_sync::scope::SyncOrigin;
+use torii_store::{KeyPrecondition, Op, Proposal, Store, StoreConfig, View};
 
 use super::{IngestPlan, keeps_to_its_meshes};
 
@@ -86,7 +86,7 @@ impl World {
         let changes = resources
             .iter()
             .cloned()
-            .map(torii_api::change::create)
+            .map(torii_api::resources::system_change::create)
             .collect();
         let proposal = Proposal {
             changes,
@@ -113,7 +113,7 @@ fn summary(plan: &IngestPlan) -> Vec<(String, bool, bool)> {
     let changes = plan.proposals.iter().flat_map(|proposal| &proposal.changes);
     changes
         .map(|change| {
-            let absent = change.expect == Expect::Absent;
+            let absent = change.expect == KeyPrecondition::Absent;
             (change.key.name.clone(), absent, change.op == Op::Delete)
         })
         .collect()

@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use tonic::Code;
 
-use torii_api::change::{copy, create, create_secret, remove};
+use torii_api::resources::system_change::{copy, create, create_secret, remove};
 use torii_auth::token::issue;
-use torii_auth::{DataplaneClaims, Family};
+use torii_auth::{DataplaneClaims, TokenFamily};
+use torii_kds::kuma::{MESSAGE_LIMIT, ZoneInstanceId};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryResponse;
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::system::v1alpha1::Zone as ZoneSpec;
@@ -21,7 +22,6 @@ use torii_resource::kinds::{Dataplane, Mesh, Secret, Timeout, Zone};
 use torii_resource::meta::label;
 use torii_resource::{Resource, ResourceKey};
 use torii_runtime::clock;
-use torii_sync::kuma::{MESSAGE_LIMIT, Process};
 
 use crate::zones::{accept_kuma, founded, holdings};
 use world::{Down, KEY, Reporting, Up, World, call};
@@ -55,7 +55,7 @@ async fn a_token_that_is_not_valid_any_more_ends_every_stream_of_its_zone() {
     let mut down = Down::open(&world).await.unwrap();
     down.next().await.unwrap();
     let mut reporting = Reporting::open(&world).await;
-    let key = Family::Zone.signing_key(1);
+    let key = TokenFamily::Zone.signing_key(1);
     let view = world.zones.store.view();
     let removal = remove(view.get(&key).unwrap());
     world.commit(vec![removal]).await;
@@ -138,7 +138,7 @@ async fn a_kind_of_more_than_a_message_reaches_a_zone_as_one_set_in_parts() {
         assert!(prost::Message::encoded_len(&part) < MESSAGE_LIMIT);
         names.extend(part.resources.into_iter().map(|resource| resource.name));
         parts += 1;
-        if !part.nonce.ends_with(torii_sync::MORE) {
+        if !part.nonce.ends_with(torii_kds::MORE) {
             break;
         }
     }
@@ -148,7 +148,7 @@ async fn a_kind_of_more_than_a_message_reaches_a_zone_as_one_set_in_parts() {
 
 #[tokio::test]
 async fn a_second_zone_of_a_name_is_refused_while_the_first_is_there_and_both_are_named() {
-    let process = |text: &str| text.parse::<Process>().unwrap();
+    let process = |text: &str| text.parse::<ZoneInstanceId>().unwrap();
     let (first, second) = (process("a f1 127.0.0.21"), process("b f2 127.0.0.22"));
     let world = World::new().await;
     let mut down = Down::open_as(&world, "Config", Some(&first)).await.unwrap();
@@ -257,7 +257,7 @@ async fn a_zone_that_was_toriis_gets_nothing_as_kumas_until_an_operator_says_so(
 #[tokio::test]
 async fn a_zone_gets_the_keys_of_a_mesh_when_it_shows_a_token_of_its_proxies() {
     let world = World::new().await;
-    let family = |mesh: &str| Family::Dataplane {
+    let family = |mesh: &str| TokenFamily::Dataplane {
         mesh: mesh.to_owned(),
     };
     let pem = KEY.to_pem().unwrap();

@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use torii_render::{Part, Parts, TypeUrl};
+use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 
-use crate::message::{Desired, SessionAction, SessionResponse, Timer};
+use crate::message::{DesiredConfig, SessionAction, SessionResponse, Timer};
 
-use super::book::{Book, Flight};
-use super::{Dialect, Session, is_whole};
+use super::type_state::{InFlightResponse, TypeState};
+use super::{Session, XdsVariant, is_whole};
 
 /// CDS responses under way at most: Envoy holds their ACKs back while a cluster warms, and a slow one must not fill memory.
 const MAX_CLUSTER_FLIGHTS: usize = 64;
@@ -21,8 +21,8 @@ type Blockers = BTreeSet<(Arc<str>, Arc<str>)>;
 /// Parts of a type by how they may go: together, each alone, or later.
 #[derive(Default)]
 struct Share {
-    together: Vec<Arc<Part>>,
-    alone: Vec<Arc<Part>>,
+    together: Vec<Arc<XdsResource>>,
+    alone: Vec<Arc<XdsResource>>,
     later: Vec<Arc<str>>,
 }
 
@@ -82,7 +82,7 @@ impl Session {
     fn push(
         &mut self,
         of: TypeUrl,
-        desired: &Desired,
+        desired: &DesiredConfig,
         gated: &BTreeSet<Arc<str>>,
         removals: Vec<Arc<str>>,
         out: &mut Vec<SessionAction>,
@@ -102,7 +102,7 @@ impl Session {
         }
     }
 
-    fn share(&self, of: TypeUrl, parts: &Parts, gated: &BTreeSet<Arc<str>>) -> Share {
+    fn share(&self, of: TypeUrl, parts: &XdsSnapshot, gated: &BTreeSet<Arc<str>>) -> Share {
         let book = &self.books[of as usize];
         let names = book
             .todo
@@ -114,7 +114,7 @@ impl Session {
             return share;
         }
         let flying = book.flying();
-        let one_by_one = self.dialect == Dialect::Sotw && is_whole(of) && !book.alone.is_empty();
+        let one_by_one = self.dialect == XdsVariant::Sotw && is_whole(of) && !book.alone.is_empty();
         let full = of == TypeUrl::Cluster && book.flights.len() >= MAX_CLUSTER_FLIGHTS;
         for name in names {
             let Some(part) = parts.get(of, name) else {
@@ -144,12 +144,12 @@ impl Session {
     fn emit(
         &mut self,
         of: TypeUrl,
-        desired: &Desired,
-        upserts: Vec<Arc<Part>>,
+        desired: &DesiredConfig,
+        upserts: Vec<Arc<XdsResource>>,
         removals: Vec<Arc<str>>,
         out: &mut Vec<SessionAction>,
     ) {
-        let flight = Flight {
+        let flight = InFlightResponse {
             nonce: self.nonce + 1,
             revision: desired.revision,
             size: upserts.len(),
@@ -160,7 +160,7 @@ impl Session {
             self.on_clusters_sent(&flight);
         }
         let book = &mut self.books[of as usize];
-        if self.dialect == Dialect::Sotw
+        if self.dialect == XdsVariant::Sotw
             && !is_whole(of)
             && flight.upserts.is_empty()
             && !book.held.answer_due()
@@ -177,7 +177,7 @@ impl Session {
         out.push(SessionAction::Send(SessionResponse {
             of,
             nonce: flight.nonce,
-            set: (self.dialect == Dialect::Sotw).then(|| book.set_ahead()),
+            set: (self.dialect == XdsVariant::Sotw).then(|| book.set_ahead()),
             upserts: flight.upserts,
             removals: flight.removals,
         }));
@@ -185,7 +185,7 @@ impl Session {
 
     /// A cluster that is changed waits for endpoints again, under a name that Envoy holds already and does not ask for
     /// again (control-plane-api §12.4): they are sent after it.
-    fn on_clusters_sent(&mut self, flight: &Flight) {
+    fn on_clusters_sent(&mut self, flight: &InFlightResponse) {
         for name in &flight.removals {
             self.warmth.unset(name);
         }
@@ -202,12 +202,17 @@ impl Session {
     }
 
     /// Names of parts that have to wait for a cluster; the clusters are added to `blockers`.
-    fn gated(&self, of: TypeUrl, parts: &Parts, blockers: &mut Blockers) -> BTreeSet<Arc<str>> {
+    fn gated(
+        &self,
+        of: TypeUrl,
+        parts: &XdsSnapshot,
+        blockers: &mut Blockers,
+    ) -> BTreeSet<Arc<str>> {
         let clusters = &self.books[TypeUrl::Cluster as usize];
         let book = &self.books[of as usize];
         // What takes nobody's place has nothing to keep up: it gets warm in Envoy while its clusters do. What an Envoy has that
         // comes back with the older protocol, it does not tell.
-        let known = self.dialect == Dialect::Delta || !book.landed.is_empty();
+        let known = self.dialect == XdsVariant::Delta || !book.landed.is_empty();
         let adds_only = of == TypeUrl::Listener
             && known
             && (book.todo.as_ref()).is_none_or(|todo| todo.removals.is_empty());
@@ -221,7 +226,7 @@ impl Session {
             } else {
                 self.served_by(part, parts)
             };
-            let is_first = self.dialect == Dialect::Delta
+            let is_first = self.dialect == XdsVariant::Delta
                 && matches!(of, TypeUrl::Route | TypeUrl::ExtensionConfig)
                 && self.lacks(of, name);
             for cluster in waits_for {
@@ -241,7 +246,11 @@ impl Session {
 
     /// Clusters that a part sends to, be it through what it brings along: a listener that replaces another one serves only when
     /// Envoy has its new route configuration too, and that needs its clusters.
-    fn served_by<'p>(&self, part: &'p Part, parts: &'p Parts) -> BTreeSet<&'p Arc<str>> {
+    fn served_by<'p>(
+        &self,
+        part: &'p XdsResource,
+        parts: &'p XdsSnapshot,
+    ) -> BTreeSet<&'p Arc<str>> {
         let lacks = |of: TypeUrl, name: &str| self.books[of as usize].held.version(name).is_none();
         let scopes =
             (part.scoped && !self.has_scopes()).then(|| parts.of_type(TypeUrl::ScopedRoute));
@@ -272,10 +281,10 @@ impl Session {
 
     /// Whether Envoy would serve a new listener without all of its route configurations. It waits for those of the first
     /// listener with scopes; the next one finds the scopes there, and whatever has come of their tables.
-    fn comes_before_its_tables(&self, listener: &Part, parts: &Parts) -> bool {
+    fn comes_before_its_tables(&self, listener: &XdsResource, parts: &XdsSnapshot) -> bool {
         let [listeners, scopes, tables] = [TypeUrl::Listener, TypeUrl::ScopedRoute, TypeUrl::Route]
             .map(|of| &self.books[of as usize]);
-        let arrived = |book: &Book, part: &Arc<Part>| {
+        let arrived = |book: &TypeState, part: &Arc<XdsResource>| {
             book.landed.contains_key(part.name.as_str())
                 || book.is_quarantined(&part.name, Some(part))
         };
@@ -289,7 +298,7 @@ impl Session {
     }
 
     /// Subscriptions to what Envoy holds already get an empty answer, because Envoy waits for one.
-    fn answer_the_rest(&mut self, desired: &Desired, out: &mut Vec<SessionAction>) {
+    fn answer_the_rest(&mut self, desired: &DesiredConfig, out: &mut Vec<SessionAction>) {
         for of in TypeUrl::ALL {
             let book = &self.books[of as usize];
             if book.held.answer_due() && book.todo.as_ref().is_none_or(|todo| todo.is_empty()) {

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use torii_render::{Part, Parts, TypeUrl};
+use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 use torii_resource::Revision;
 
 use crate::message::{ProxyEvent, ProxyProgress, Rejection, SessionAction};
@@ -133,7 +133,7 @@ impl Session {
 
     /// Whether Envoy was sent what its listeners need. It asks for that only when it has accepted the listener, and serves
     /// the one before until it has it.
-    pub(super) fn listeners_have_theirs(&self, parts: &Parts) -> bool {
+    pub(super) fn listeners_have_theirs(&self, parts: &XdsSnapshot) -> bool {
         let book = &self.books[TypeUrl::Listener as usize];
         let mut scoped = false;
         let served = parts
@@ -155,12 +155,12 @@ impl Session {
     }
 
     /// Whether the newest version of each was sent, or is rejected already. What does not exist cannot be sent.
-    fn were_sent(&self, of: TypeUrl, names: &[Arc<str>], parts: &Parts) -> bool {
+    fn were_sent(&self, of: TypeUrl, names: &[Arc<str>], parts: &XdsSnapshot) -> bool {
         let mut parts = names.iter().filter_map(|name| parts.get(of, name));
         parts.all(|part| self.was_sent(of, part))
     }
 
-    fn was_sent(&self, of: TypeUrl, part: &Arc<Part>) -> bool {
+    fn was_sent(&self, of: TypeUrl, part: &Arc<XdsResource>) -> bool {
         let book = &self.books[of as usize];
         let held = book.held.version(&part.name);
         held.is_some_and(|held| held.as_ref() == part.version.as_str())

@@ -23,12 +23,12 @@ use torii_proto::envoy::config::route::v3::{RouteConfiguration, ScopedRouteConfi
 use torii_proto::envoy::extensions::transport_sockets::tls::v3::Secret;
 use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::service::runtime::v3::Runtime;
-use torii_render::{Part, Parts, TypeUrl, XdsMessage};
+use torii_render::{TypeUrl, XdsMessage, XdsResource, XdsSnapshot};
 use torii_resource::Revision;
 
-use super::{Dialect, Session};
+use super::{Session, XdsVariant};
 use crate::message::{
-    Acknowledgement, Desired, ProxyEvent, ProxyProgress, SessionAction, SessionEvent,
+    Acknowledgement, DesiredConfig, ProxyEvent, ProxyProgress, SessionAction, SessionEvent,
     SessionRequest, SessionResponse, Timer,
 };
 
@@ -38,10 +38,10 @@ pub(super) use TypeUrl::{
 };
 
 /// A part as the tests write it: type and part.
-pub(super) type One = (TypeUrl, Part);
+pub(super) type One = (TypeUrl, XdsResource);
 
 fn one<M: XdsMessage>(name: &str, message: &M) -> One {
-    (M::TYPE, Part::new(name, message))
+    (M::TYPE, XdsResource::new(name, message))
 }
 
 fn arcs<'a>(names: &'a [&'a str]) -> impl Iterator<Item = Arc<str>> + 'a {
@@ -175,12 +175,12 @@ pub(super) fn runtime() -> One {
     )
 }
 
-pub(super) fn state(revision: u64, parts: &[One]) -> Arc<Desired> {
-    let mut all = Parts::new();
+pub(super) fn state(revision: u64, parts: &[One]) -> Arc<DesiredConfig> {
+    let mut all = XdsSnapshot::new();
     for (of, part) in parts {
         all.insert(*of, part.clone());
     }
-    Arc::new(Desired {
+    Arc::new(DesiredConfig {
         revision: Revision(revision),
         parts: Arc::new(all),
     })
@@ -192,7 +192,7 @@ pub(super) fn gateway(
     header: &str,
     backend: &str,
     clusters: &[&str],
-) -> Arc<Desired> {
+) -> Arc<DesiredConfig> {
     let mut parts = vec![listener("l", "", &["r"]), route("r", header, &[backend])];
     parts.extend(
         clusters
@@ -213,7 +213,7 @@ pub(super) struct Script {
 }
 
 impl Script {
-    pub(super) fn new(dialect: Dialect) -> Self {
+    pub(super) fn new(dialect: XdsVariant) -> Self {
         Self {
             session: Session::new(dialect),
             responses: Vec::new(),
@@ -233,7 +233,7 @@ impl Script {
         }
     }
 
-    pub(super) fn desired(&mut self, desired: &Arc<Desired>) {
+    pub(super) fn desired(&mut self, desired: &Arc<DesiredConfig>) {
         self.event(SessionEvent::Desired(Arc::clone(desired)));
     }
 
@@ -242,7 +242,7 @@ impl Script {
     }
 
     /// A first request that states what Envoy holds.
-    pub(super) fn reconnect(&mut self, of: TypeUrl, names: &[&str], held: &[&Part]) {
+    pub(super) fn reconnect(&mut self, of: TypeUrl, names: &[&str], held: &[&XdsResource]) {
         let mut request = SessionRequest::new(of);
         request.subscribe = names.iter().map(ToString::to_string).collect();
         request.initial = held
@@ -311,8 +311,8 @@ impl Script {
     }
 
     /// Starts an Envoy as the recordings show it and brings it to the state of `gateway(_, "", "blue", ["blue"])` in `desired`.
-    pub(super) fn started(desired: &Arc<Desired>) -> Self {
-        let mut script = Self::new(Dialect::Delta);
+    pub(super) fn started(desired: &Arc<DesiredConfig>) -> Self {
+        let mut script = Self::new(XdsVariant::Delta);
         script.desired(desired);
         script.subscribe(C, &[]);
         let clusters = script.only("C+blue");

@@ -11,11 +11,11 @@ use torii_proto::envoy::config::listener::v3::Listener;
 use torii_proto::envoy::config::route::v3::RouteConfiguration;
 use torii_proto::envoy::google::rpc::Status;
 use torii_proto::envoy::service::runtime::v3::Runtime;
-use torii_render::{Part, Parts};
+use torii_render::{XdsResource, XdsSnapshot};
 use torii_resource::Revision;
 
 use super::*;
-use crate::message::{Desired, SessionAction, SessionEvent};
+use crate::message::{DesiredConfig, SessionAction, SessionEvent};
 use crate::session::Session;
 
 const ROUTE: &str = "edge-gateway-x7d7z4729b7688d4:HTTP:8080:*";
@@ -30,7 +30,7 @@ struct Server {
 impl Server {
     fn new() -> Self {
         Self {
-            session: Session::new(Dialect::Sotw),
+            session: Session::new(XdsVariant::Sotw),
             wire: Sotw::default(),
             sent: Vec::new(),
         }
@@ -48,9 +48,9 @@ impl Server {
         sent
     }
 
-    fn desired(&mut self, revision: u64, parts: &Parts) -> Vec<String> {
+    fn desired(&mut self, revision: u64, parts: &XdsSnapshot) -> Vec<String> {
         let parts = Arc::new(parts.clone());
-        let sent = self.event(SessionEvent::Desired(Arc::new(Desired {
+        let sent = self.event(SessionEvent::Desired(Arc::new(DesiredConfig {
             revision: Revision(revision),
             parts,
         })));
@@ -169,7 +169,7 @@ fn split(recorded: &[Recorded]) -> (Vec<DiscoveryRequest>, Vec<DiscoveryResponse
 }
 
 /// Takes recorded responses as what is desired.
-fn learn(parts: &mut Parts, responses: &[DiscoveryResponse]) {
+fn learn(parts: &mut XdsSnapshot, responses: &[DiscoveryResponse]) {
     for response in responses {
         let of = TypeUrl::parse(&response.type_url).expect("a known type");
         if matches!(of, TypeUrl::Cluster) {
@@ -180,7 +180,7 @@ fn learn(parts: &mut Parts, responses: &[DiscoveryResponse]) {
         }
         for any in &response.resources {
             let name = name_of(of, &any.value);
-            let part = Part::from_body(name.clone(), any.value.clone().into());
+            let part = XdsResource::from_body(name.clone(), any.value.clone().into());
             let part = match of {
                 TypeUrl::Listener => part.with_routes([Arc::from(ROUTE)]),
                 TypeUrl::Route => {
@@ -205,7 +205,7 @@ fn a_recorded_envoy_starts_and_follows_every_change() {
     let (requests, responses) = split(&recorded);
     let (mut requests, blue) = (requests.into_iter(), ["blue-8f8e5d52988752a6"]);
     let mut next = || requests.next().expect("as many as recorded");
-    let mut parts = Parts::new();
+    let mut parts = XdsSnapshot::new();
     learn(&mut parts, &responses[..5]);
     let mut server = Server::new();
     server.desired(1, &parts);
@@ -305,7 +305,7 @@ fn a_recorded_envoy_that_reconnects_is_answered_in_every_type() {
         return;
     };
     let (requests, responses) = split(&recorded);
-    let mut parts = Parts::new();
+    let mut parts = XdsSnapshot::new();
     learn(&mut parts, &responses);
     let mut server = Server::new();
     server.desired(9, &parts);
@@ -348,7 +348,7 @@ fn a_recorded_envoy_that_reconnects_is_answered_in_every_type() {
     assert_eq!(server.session.standing().acknowledged, Revision(9));
 }
 
-fn named(of: TypeUrl, name: &str, content: &str) -> (TypeUrl, Part) {
+fn named(of: TypeUrl, name: &str, content: &str) -> (TypeUrl, XdsResource) {
     let body = match of {
         TypeUrl::Cluster => Cluster {
             name: name.to_owned(),
@@ -362,11 +362,11 @@ fn named(of: TypeUrl, name: &str, content: &str) -> (TypeUrl, Part) {
         }
         .encode_to_vec(),
     };
-    (of, Part::from_body(name, body.into()))
+    (of, XdsResource::from_body(name, body.into()))
 }
 
-fn parts(list: &[(TypeUrl, Part)]) -> Parts {
-    let mut parts = Parts::new();
+fn parts(list: &[(TypeUrl, XdsResource)]) -> XdsSnapshot {
+    let mut parts = XdsSnapshot::new();
     for (of, part) in list {
         parts.insert(*of, part.clone());
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use prost::{Message, Name};
 
-use torii_ads::Desired;
+use torii_ads::DesiredConfig;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType, EdsClusterConfig};
 use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
@@ -49,13 +49,13 @@ use torii_proto::envoy::extensions::health_check::event_sinks::file::v3::HealthC
 use torii_proto::envoy::google::protobuf::{Any, Duration, Struct, UInt32Value};
 use torii_proto::envoy::r#type::v3::FractionalPercent;
 use torii_proto::envoy::service::runtime::v3::Runtime;
-use torii_render::{Part, Parts, TypeUrl, XdsMessage};
+use torii_render::{XdsResource, XdsSnapshot, TypeUrl, XdsMessage};
 use torii_resource::Revision;
 
-pub(crate) type One = (TypeUrl, Part);
+pub(crate) type One = (TypeUrl, XdsResource);
 
 fn one<M: XdsMessage>(name: &str, message: &M) -> One {
-    (M::TYPE, Part::new(name, message))
+    (M::TYPE, XdsResource::new(name, message))
 }
 
 fn any<M: Message + Name>(message: &M) -> Any {
@@ -399,12 +399,12 @@ pub(crate) fn runtime() -> One {
     )
 }
 
-pub(crate) fn state(revision: u64, parts: &[One]) -> Arc<Desired> {
-    let mut all = Parts::new();
+pub(crate) fn state(revision: u64, parts: &[One]) -> Arc<DesiredConfig> {
+    let mut all = XdsSnapshot::new();
     for (of, part) in parts {
         all.insert(*of, part.clone());
     }
-    Arc::new(Desired {
+    Arc::new(DesiredConfig {
         revision: Revision(revision),
         parts: Arc::new(all),
     })

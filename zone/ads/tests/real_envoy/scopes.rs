@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use torii_render::{HostTables, Part, Parts, ScopedListeners};
+use torii_render::{ScopedListeners, ScopedRouteTables, XdsResource, XdsSnapshot};
 
 use crate::backend::{Answer, Client};
 use crate::config::{One, hosts, listener, route, runtime, scope, scoped_listener};
@@ -99,13 +99,19 @@ async fn e2e_listeners_with_scopes_come_and_go_in_the_state_of_the_world_protoco
 }
 
 /// The same with a table for each host, as gateways get them.
-fn divided(whole: &[One], tables: &mut HostTables, listeners: &mut ScopedListeners) -> Vec<One> {
-    let mut parts = Parts::new();
+fn divided(
+    whole: &[One],
+    tables: &mut ScopedRouteTables,
+    listeners: &mut ScopedListeners,
+) -> Vec<One> {
+    let mut parts = XdsSnapshot::new();
     for (of, part) in whole {
         parts.insert(*of, part.clone());
     }
     let parts = tables.divide(&parts, listeners);
-    let parts = parts.iter().map(|(of, part)| (of, Part::clone(part)));
+    let parts = parts
+        .iter()
+        .map(|(of, part)| (of, XdsResource::clone(part)));
     parts.collect()
 }
 
@@ -113,7 +119,7 @@ async fn a_host_leaves_the_common_table_and_comes_back(address: Ipv4Addr, api: &
     let Some(mut world) = World::start(address, api).await else {
         return;
     };
-    let (mut tables, mut listeners) = (HostTables::default(), ScopedListeners::default());
+    let (mut tables, mut listeners) = (ScopedRouteTables::default(), ScopedListeners::default());
     let mut fixed = vec![runtime(), listener("edge", world.gateway, "edge:*")];
     fixed.extend(world.backend("blue"));
     let common = ("*.example.com", "0", "blue");

@@ -9,8 +9,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 use torii_mesh::{Index, ProxyId};
-use torii_render::tls::{CaBundle, SecretText, secret};
-use torii_render::{Part, Parts, Program, TypeUrl, lasting_sidecar, render_sidecar};
+use torii_render::tls::{CaBundle, SecretString, secret};
+use torii_render::{
+    DataplaneFeatures, TypeUrl, XdsResource, XdsSnapshot, lasting_sidecar, render_sidecar,
+};
 use torii_resource::format::universal;
 use torii_resource::{Resource, Stamp};
 
@@ -23,7 +25,7 @@ use crate::world::World;
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Renders the configuration of the Dataplane `client`.
-fn rendered(yaml: &str) -> Parts {
+fn rendered(yaml: &str) -> XdsSnapshot {
     let documents = universal::parse(yaml, "input").expect("they are right");
     let mut index = Index::new("").with_placeholders();
     index.apply(documents.into_iter().map(|document| {
@@ -41,13 +43,15 @@ fn rendered(yaml: &str) -> Parts {
         name: "client".to_owned(),
     };
     let view = index.sidecar(&id).expect("it is there");
-    let rendered = render_sidecar(&view, None, &Program::default());
+    let rendered = render_sidecar(&view, None, &DataplaneFeatures::default());
     assert_eq!(rendered.errors, []);
     rendered.parts
 }
 
-fn all(parts: &Parts) -> Vec<One> {
-    let parts = parts.iter().map(|(of, part)| (of, Part::clone(part)));
+fn all(parts: &XdsSnapshot) -> Vec<One> {
+    let parts = parts
+        .iter()
+        .map(|(of, part)| (of, XdsResource::clone(part)));
     parts.chain([runtime()]).collect()
 }
 
@@ -157,7 +161,7 @@ async fn e2e_a_client_without_a_proxy_is_greeted_in_a_permissive_mesh() {
     let key = include_str!("../../../render/tests/tls/prime256v1.key");
     let chain = include_str!("../../../render/tests/tls/prime256v1.crt");
     for secret in [
-        secret::identity("default", chain, &SecretText::new(key)),
+        secret::identity("default", chain, &SecretString::new(key)),
         secret::ca("default", &ca.expect("it is one")),
     ] {
         parts.insert(TypeUrl::Secret, secret);

@@ -13,7 +13,9 @@ use tonic::Status;
 use tonic::codegen::http::request::Parts;
 use tonic::transport::Server;
 
-use torii_ads::{Admission, AdsServer, Desired, FirstRequest, ProxyStatus, ProxyStream, Reports};
+use torii_ads::{
+    Admission, AdsServer, DesiredConfig, FirstRequest, ProxyStatus, ProxyStatusTable, ProxyStream,
+};
 use torii_mesh::ProxyId;
 use torii_resource::Revision;
 
@@ -25,11 +27,13 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The only proxy that there is.
 pub(crate) struct OneProxy {
-    desired: Mutex<watch::Sender<Option<Arc<Desired>>>>,
+    desired: Mutex<watch::Sender<Option<Arc<DesiredConfig>>>>,
 }
 
 impl OneProxy {
-    pub(crate) fn sender(&self) -> std::sync::MutexGuard<'_, watch::Sender<Option<Arc<Desired>>>> {
+    pub(crate) fn sender(
+        &self,
+    ) -> std::sync::MutexGuard<'_, watch::Sender<Option<Arc<DesiredConfig>>>> {
         self.desired.lock().expect("nobody panics with it")
     }
 }
@@ -71,7 +75,7 @@ pub(crate) fn key() -> ProxyId {
 /// An ADS server, an Envoy, two backends, and two listeners of the Envoy.
 pub(crate) struct World {
     pub(crate) proxy: Arc<OneProxy>,
-    pub(crate) reports: Reports,
+    pub(crate) reports: ProxyStatusTable,
     pub(crate) revision: u64,
     pub(crate) gateway: SocketAddr,
     pub(crate) second: SocketAddr,
@@ -96,7 +100,7 @@ impl World {
         let proxy = Arc::new(OneProxy {
             desired: Mutex::new(watch::Sender::new(None)),
         });
-        let (reports, stop) = (Reports::new(), CancellationToken::new());
+        let (reports, stop) = (ProxyStatusTable::new(), CancellationToken::new());
         let ads = AdsServer::new(
             Arc::clone(&proxy),
             reports.clone(),

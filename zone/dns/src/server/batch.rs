@@ -10,9 +10,9 @@ use tokio::net::UdpSocket;
 
 /// Answers, each with its client.
 #[derive(Debug, Default)]
-pub(super) struct AnswerBatch(Vec<(SocketAddrAny, Vec<u8>)>);
+pub(super) struct ResponseBatch(Vec<(SocketAddrAny, Vec<u8>)>);
 
-impl AnswerBatch {
+impl ResponseBatch {
     /// Most questions that are read before the first of them is answered.
     pub(super) const MOST: usize = 32;
 
@@ -52,7 +52,7 @@ mod tests {
     async fn each_gets_his_own_though_one_between_them_cannot_be_sent() {
         let bind = || UdpSocket::bind("127.0.0.1:0");
         let (server, one, other) = tokio::try_join!(bind(), bind(), bind()).unwrap();
-        let mut batch = AnswerBatch::default();
+        let mut batch = ResponseBatch::default();
         batch.push(one.local_addr().unwrap(), b"one".to_vec());
         // No datagram is so long.
         batch.push(other.local_addr().unwrap(), vec![0; 70_000]);

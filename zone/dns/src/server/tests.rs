@@ -11,7 +11,7 @@ const HERE: &str = "127.0.0.1";
 /// A server for `names`, with these others.
 struct Setup {
     port: u16,
-    names: watch::Sender<Option<Arc<Names>>>,
+    names: watch::Sender<Option<Arc<DnsTable>>>,
     servers: watch::Sender<Vec<SocketAddr>>,
     _task: JoinSet<()>,
 }
@@ -25,7 +25,7 @@ async fn setup(servers: Vec<SocketAddr>) -> Setup {
     };
     let port = server.port().unwrap();
     let table =
-        Names::parse(br#"{"records":[{"name":"backend.mesh","ips":["240.0.0.2"]}]}"#).unwrap();
+        DnsTable::parse(br#"{"records":[{"name":"backend.mesh","ips":["240.0.0.2"]}]}"#).unwrap();
     let (names, names_of) = watch::channel(Some(Arc::new(table)));
     let (servers, servers_of) = watch::channel(servers);
     let mut task = JoinSet::new();
@@ -223,7 +223,7 @@ async fn names_change_while_it_runs() {
     setup.names.send_replace(None);
     let early = ask(HERE, setup.port, &question("backend.mesh.")).await;
     assert_eq!(early, "ServerFailure");
-    let table = Names::parse(br#"{"records":[{"name":"backend.mesh","ips":["240.0.0.9"]}]}"#);
+    let table = DnsTable::parse(br#"{"records":[{"name":"backend.mesh","ips":["240.0.0.9"]}]}"#);
     setup.names.send_replace(Some(Arc::new(table.unwrap())));
     assert_eq!(
         ask(HERE, setup.port, &question("backend.mesh.")).await,

@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use secrecy::ExposeSecret as _;
 
 use super::ClusterApi;
-use crate::http::{Bearer, HttpsPeer, certificates, tls};
+use crate::http::{Bearer, HttpsClient, certificates, tls};
 
 /// Why the API server cannot be asked.
 #[derive(Debug, thiserror::Error)]
@@ -59,7 +59,7 @@ pub(crate) async fn connect() -> Result<ClusterApi, ConnectError> {
         (None, Some(path)) => Bearer::File(path.into()),
         (None, None) => Bearer::None,
     };
-    Ok(ClusterApi::of(HttpsPeer::new(
+    Ok(ClusterApi::of(HttpsClient::new(
         config.cluster_url,
         tls,
         bearer,

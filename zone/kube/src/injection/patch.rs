@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::asked::{Asked, asked, goes_past, impossible, obstacle};
-use super::probes::{LedProbes, lead};
-use super::spared::spared;
-use crate::instance::{NamespaceMeta, mesh_of};
-use crate::pods::{SIDECAR, Texts, switch};
-use crate::proxy::{IDENTITY, ProxyContainer, ProxyWords, USER, mount};
+use super::exclusions::spared;
+use super::opt_in::{InjectionSource, asked, goes_past, impossible, obstacle};
+use super::probes::{RewrittenProbes, lead};
+use crate::gateway_instance::{NamespaceMeta, mesh_of};
+use crate::pods::{SIDECAR, StringMap, switch};
+use crate::proxy::{IDENTITY, ProxyAnnotations, ProxyContainer, USER, mount};
 
 /// The annotation that says in which Secret the proxy's token is to be.
 pub(crate) const SECRET_ANNOTATION: &str = "torii.io/proxy-secret";
@@ -37,7 +37,7 @@ pub(crate) struct InjectionSettings {
 
 /// Decision about a new pod.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Injected {
+pub(crate) enum InjectionResult {
     /// Pod that stays as it is, perhaps with a warning.
     Left(Option<String>),
     /// Pod that is changed so (RFC 6902), with warnings.
@@ -52,31 +52,31 @@ pub(crate) fn inject(
     namespace: Option<&NamespaceMeta>,
     settings: &InjectionSettings,
     id: &str,
-) -> Injected {
-    let texts = |field: &str| -> Texts {
+) -> InjectionResult {
+    let texts = |field: &str| -> StringMap {
         let texts = serde_json::from_value(pod["metadata"][field].clone());
         texts.unwrap_or_default()
     };
     let (labels, annotations) = (texts("labels"), texts("annotations"));
     let asked = match asked(pod, &labels, namespace) {
-        Ok(Asked::Not) => return Injected::Left(None),
+        Ok(InjectionSource::Not) => return InjectionResult::Left(None),
         Ok(asked) => asked,
-        Err(reason) => return Injected::Refused(reason),
+        Err(reason) => return InjectionResult::Refused(reason),
     };
     if let Some(reason) = impossible(pod) {
         let reason = format!("the pod gets no proxy: {reason}");
         return match asked {
-            Asked::ByNamespace => Injected::Left(Some(reason)),
-            _ => Injected::Refused(reason),
+            InjectionSource::ByNamespace => InjectionResult::Left(Some(reason)),
+            _ => InjectionResult::Refused(reason),
         };
     }
     if !settings.has_sidecars {
-        return Injected::Refused(
+        return InjectionResult::Refused(
             "this cluster cannot run a proxy beside a pod's containers: it needs Kubernetes 1.29 or later".to_owned(),
         );
     }
     if let Some(reason) = obstacle(pod, &annotations) {
-        return Injected::Refused(reason);
+        return InjectionResult::Refused(reason);
     }
     let mesh = mesh_of((Some(&labels), Some(&annotations)), namespace).to_owned();
     let added = Addition {
@@ -85,8 +85,8 @@ pub(crate) fn inject(
         secret: format!("{SECRET_PREFIX}{id}"),
     };
     match added.patch(pod, annotations) {
-        Ok((patch, warnings)) => Injected::Patched(patch, warnings),
-        Err(reason) => Injected::Refused(reason),
+        Ok((patch, warnings)) => InjectionResult::Patched(patch, warnings),
+        Err(reason) => InjectionResult::Refused(reason),
     }
 }
 
@@ -100,16 +100,16 @@ impl Addition<'_> {
     fn patch(
         &self,
         pod: &Value,
-        mut annotations: Texts,
+        mut annotations: StringMap,
     ) -> Result<(Vec<Value>, Vec<String>), String> {
-        let words = ProxyWords::read(|key| annotations.get(key).map(String::as_str))?;
+        let words = ProxyAnnotations::read(|key| annotations.get(key).map(String::as_str))?;
         let is_gateway = switch("kuma.io/gateway", &annotations)?.unwrap_or_default();
         let leads_probes = switch("kuma.io/virtual-probes", &annotations)?.unwrap_or(true);
         let mut containers = pod["spec"]["containers"].clone();
         let mut before = pod["spec"]["initContainers"].clone();
         // What comes to a gateway does not go through its proxy.
         let probes = if is_gateway || !leads_probes {
-            LedProbes::default()
+            RewrittenProbes::default()
         } else {
             lead([&mut containers, &mut before])
         };
@@ -167,7 +167,7 @@ impl Addition<'_> {
         )
     }
 
-    fn proxy(&self, words: &ProxyWords, probes: &[String]) -> Result<Value, String> {
+    fn proxy(&self, words: &ProxyAnnotations, probes: &[String]) -> Result<Value, String> {
         let common = ProxyContainer {
             image: &self.settings.image,
             zone: &self.settings.proxy_address,
@@ -195,7 +195,7 @@ impl Addition<'_> {
     }
 
     /// The container that leads the pod's traffic through the proxy, and ends.
-    fn redirection(&self, annotations: &Texts, inbound: bool) -> Result<Value, String> {
+    fn redirection(&self, annotations: &StringMap, inbound: bool) -> Result<Value, String> {
         let mut arguments = vec![
             format!("--user={USER}"),
             format!("--redirect-inbound={inbound}"),

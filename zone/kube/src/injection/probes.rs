@@ -16,15 +16,15 @@ const PLACES: [&str; 5] = [
 
 /// Probes that are led past the proxy, and warnings about those that go through it all the same.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct LedProbes {
+pub(super) struct RewrittenProbes {
     /// `PORT/PATH` of each question; `PORT` when a connection is the answer.
     pub(super) allowed: Vec<String>,
     pub(super) warnings: Vec<String>,
 }
 
 /// Leads the node's questions to containers past their proxy. Those of a pod are in two lists.
-pub(super) fn lead(lists: [&mut Value; 2]) -> LedProbes {
-    let mut led = LedProbes::default();
+pub(super) fn lead(lists: [&mut Value; 2]) -> RewrittenProbes {
+    let mut led = RewrittenProbes::default();
     let containers = lists.into_iter().filter_map(Value::as_array_mut).flatten();
     for container in containers {
         let (name, ports) = (container["name"].clone(), container["ports"].clone());

@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
-use super::{Injected, InjectionSettings, inject};
-use crate::instance::NamespaceMeta;
+use super::{InjectionResult, InjectionSettings, inject};
+use crate::gateway_instance::NamespaceMeta;
 
 fn settings() -> InjectionSettings {
     InjectionSettings {
@@ -34,13 +34,13 @@ fn namespace(injection: &str) -> NamespaceMeta {
     serde_json::from_value(json!({ "metadata": { "name": "sales", "labels": labels } })).unwrap()
 }
 
-fn injected(pod: &Value, namespace: &NamespaceMeta) -> Injected {
+fn injected(pod: &Value, namespace: &NamespaceMeta) -> InjectionResult {
     inject(pod, Some(namespace), &settings(), "7f")
 }
 
 /// The pod as it is then, and the warnings.
 fn patched(pod: &Value) -> (Value, Vec<String>) {
-    let Injected::Patched(patch, warnings) = injected(pod, &namespace("enabled")) else {
+    let InjectionResult::Patched(patch, warnings) = injected(pod, &namespace("enabled")) else {
         panic!("{:?}", injected(pod, &namespace("enabled")));
     };
     let mut pod = pod.clone();
@@ -54,7 +54,7 @@ fn patched(pod: &Value) -> (Value, Vec<String>) {
 
 fn refusal(pod: &Value) -> String {
     match injected(pod, &namespace("enabled")) {
-        Injected::Refused(reason) => reason,
+        InjectionResult::Refused(reason) => reason,
         other => panic!("{other:?}"),
     }
 }
@@ -65,20 +65,24 @@ fn the_pod_wins_over_its_namespace_and_a_wrong_word_is_refused() {
         let word = word.to_owned();
         pod(move |pod| pod["metadata"]["labels"]["kuma.io/sidecar-injection"] = word.into())
     };
-    let is_patched =
-        |pod: &Value, word| matches!(injected(pod, &namespace(word)), Injected::Patched(..));
+    let is_patched = |pod: &Value, word| {
+        matches!(
+            injected(pod, &namespace(word)),
+            InjectionResult::Patched(..)
+        )
+    };
     assert!(is_patched(&pod(|_| {}), "enabled"));
     assert!(!is_patched(&pod(|_| {}), "disabled"));
     assert!(is_patched(&labelled("true"), "disabled"));
     assert_eq!(
         injected(&labelled("disabled"), &namespace("enabled")),
-        Injected::Left(None)
+        InjectionResult::Left(None)
     );
     assert!(refusal(&labelled("on")).contains("\"on\""));
     let again = patched(&pod(|_| {})).0;
     assert_eq!(
         injected(&again, &namespace("enabled")),
-        Injected::Left(None)
+        InjectionResult::Left(None)
     );
 }
 
@@ -227,7 +231,7 @@ fn what_cannot_be_is_refused_with_the_reason() {
     assert!(
         matches!(
             injected(&host, &namespace("enabled")),
-            Injected::Left(Some(_))
+            InjectionResult::Left(Some(_))
         ),
         "not asked for by itself"
     );
@@ -266,7 +270,7 @@ fn what_cannot_be_is_refused_with_the_reason() {
     };
     let refused = inject(&pod(|_| {}), Some(&namespace("enabled")), &old, "7f");
     assert!(
-        matches!(&refused, Injected::Refused(reason) if reason.contains("1.29")),
+        matches!(&refused, InjectionResult::Refused(reason) if reason.contains("1.29")),
         "{refused:?}"
     );
 }

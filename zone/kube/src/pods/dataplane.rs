@@ -6,8 +6,8 @@ use torii_resource::tags::{PROTOCOL, SERVICE};
 use torii_resource::{Descriptor, Kind as _};
 
 use super::inbound::{PodInbound, inbounds};
-use super::seen::{SeenPod, SeenService, Texts, switch};
-use crate::instance::{NamespaceMeta, mesh_of};
+use super::observed::{SlimPod, SlimService, StringMap, switch};
+use crate::gateway_instance::{NamespaceMeta, mesh_of};
 
 const GATEWAY: &str = "kuma.io/gateway";
 
@@ -22,7 +22,7 @@ pub(super) enum PodRole {
     Wrong(String),
 }
 
-impl SeenPod {
+impl SlimPod {
     /// Whether it may be one: most pods of a cluster never are, and are forgotten at once.
     pub(super) fn concerns_us(&self) -> bool {
         let annotations = &self.metadata.annotations;
@@ -60,9 +60,9 @@ impl SeenPod {
 
 /// Decides the role of a pod. `services`: those of its namespace, in order of their names.
 pub(super) fn role<'a>(
-    pod: &SeenPod,
+    pod: &SlimPod,
     namespace: Option<&NamespaceMeta>,
-    services: impl Iterator<Item = &'a SeenService>,
+    services: impl Iterator<Item = &'a SlimService>,
 ) -> PodRole {
     if pod.is_away() {
         return PodRole::Stranger;
@@ -82,8 +82,8 @@ pub(super) fn role<'a>(
 }
 
 fn spec<'a>(
-    pod: &SeenPod,
-    services: impl Iterator<Item = &'a SeenService>,
+    pod: &SlimPod,
+    services: impl Iterator<Item = &'a SlimService>,
 ) -> Result<Option<(Value, Option<String>)>, String> {
     let annotations = &pod.metadata.annotations;
     let gateway = annotations.get(GATEWAY).map(String::as_str);
@@ -126,13 +126,13 @@ fn spec<'a>(
     Ok(Some((json!({ "networking": networking }), complaint)))
 }
 
-fn builtin(pod: &SeenPod) -> Result<Value, String> {
+fn builtin(pod: &SlimPod) -> Result<Value, String> {
     const TAGS: &str = "kuma.io/tags";
     let form =
         || format!("{TAGS} must be an object of texts, e.g. {{\"kuma.io/service\":\"edge\"}}");
     let tags = pod.metadata.annotations.get(TAGS);
     let tags = tags.ok_or_else(|| format!("a builtin gateway needs its tags: {}", form()))?;
-    let tags: Texts = serde_json::from_str(tags).map_err(|_| form())?;
+    let tags: StringMap = serde_json::from_str(tags).map_err(|_| form())?;
     let namespace = &pod.metadata.namespace;
     match tags.get(SERVICE) {
         Some(service) if !is_of_namespace(service, namespace) => Err(format!(
@@ -158,7 +158,7 @@ fn is_of_namespace(service: &str, namespace: &str) -> bool {
 }
 
 /// Reads how traffic comes to the proxy, as whoever has redirected it says; `None`: it is not redirected.
-fn redirected(annotations: &Texts) -> Result<Option<Value>, String> {
+fn redirected(annotations: &StringMap) -> Result<Option<Value>, String> {
     const KEY: &str = "kuma.io/transparent-proxying";
     if !switch(KEY, annotations)?.unwrap_or_default() {
         return Ok(None);

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use torii_resource::kinds::Dataplane;
 use torii_resource::tags::{PROTOCOL, SERVICE, Tags};
 
-use super::seen::{SIDECAR, SeenContainer, SeenPod, SeenService, SeenServicePort, is_tcp};
+use super::observed::{SIDECAR, SlimContainer, SlimPod, SlimService, SlimServicePort, is_tcp};
 use super::workload::workload;
 
 const INSTANCE: &str = "kuma.io/instance";
@@ -40,8 +40,8 @@ impl PodInbound {
 /// # Errors
 /// When an annotation of a Service has a word that is none.
 pub(super) fn inbounds<'a>(
-    pod: &SeenPod,
-    services: impl Iterator<Item = &'a SeenService>,
+    pod: &SlimPod,
+    services: impl Iterator<Item = &'a SlimService>,
 ) -> Result<(Vec<PodInbound>, Option<String>), String> {
     let (mut inbounds, mut matching, mut unknown) = (Vec::new(), Vec::new(), None);
     for service in services {
@@ -93,9 +93,9 @@ pub(super) fn inbounds<'a>(
 
 /// The port of the pod that a port of a Service leads to, and who says that he has it.
 fn target<'a>(
-    pod: &'a SeenPod,
-    port: &SeenServicePort,
-) -> Option<(u32, Option<&'a SeenContainer>)> {
+    pod: &'a SlimPod,
+    port: &SlimServicePort,
+) -> Option<(u32, Option<&'a SlimContainer>)> {
     let mut declared = pod.lasting().flat_map(|container| {
         let ports = container.ports.iter().filter(|port| is_tcp(&port.protocol));
         ports.map(move |port| (container, port))
@@ -114,7 +114,7 @@ fn target<'a>(
 
 /// Whether a service of the pod answers: its container does, and the proxy before it. When no container says that it has the
 /// port, all have to.
-fn readiness(pod: &SeenPod, container: Option<&SeenContainer>) -> Option<bool> {
+fn readiness(pod: &SlimPod, container: Option<&SlimContainer>) -> Option<bool> {
     if pod.is_leaving() || pod.is_kept_out() {
         return Some(false);
     }
@@ -126,7 +126,7 @@ fn readiness(pod: &SeenPod, container: Option<&SeenContainer>) -> Option<bool> {
 }
 
 /// Returns the tags that the pod has by its labels and namespace. Kuma's own words are not for its labels to say.
-fn own_tags(pod: &SeenPod) -> Tags {
+fn own_tags(pod: &SlimPod) -> Tags {
     let labels = pod.metadata.labels.iter();
     let mut tags: Tags = labels
         .filter(|(key, value)| !value.is_empty() && !key.contains("kuma.io/"))
@@ -136,7 +136,7 @@ fn own_tags(pod: &SeenPod) -> Tags {
     tags
 }
 
-fn tags(pod: &SeenPod, service: &SeenService, (number, protocol): (u32, String)) -> Tags {
+fn tags(pod: &SlimPod, service: &SlimService, (number, protocol): (u32, String)) -> Tags {
     let name = &service.metadata.name;
     let mut tags = own_tags(pod);
     let own = [
@@ -159,7 +159,7 @@ fn tags(pod: &SeenPod, service: &SeenService, (number, protocol): (u32, String))
 ///
 /// # Errors
 /// When the annotation has a word that is none: the door would take nothing of the pod.
-fn protocol(service: &SeenService, port: &SeenServicePort) -> Result<String, String> {
+fn protocol(service: &SlimService, port: &SlimServicePort) -> Result<String, String> {
     let known = |said: &str| {
         let said = said.to_lowercase();
         PROTOCOLS.contains(&said.as_str()).then_some(said)

@@ -2,15 +2,15 @@ use serde_json::{Value, json};
 use torii_resource::format::{self, ReadOptions};
 use torii_resource::{Mode, admit};
 
+use super::cache::{CacheEvent, PodCache};
 use super::dataplane::{PodRole, role};
-use super::known::{Known, Seen};
-use super::seen::{SeenPod, SeenService};
-use super::upstream::missing;
-use crate::api::Sighting;
-use crate::instance::NamespaceMeta;
+use super::observed::{SlimPod, SlimService};
+use super::service_upstream::missing;
+use crate::api::WatcherEvent;
+use crate::gateway_instance::NamespaceMeta;
 
 /// A pod of a Deployment with a web server, something that counts, and a proxy that is a native sidecar.
-fn pod(change: impl FnOnce(&mut Value)) -> SeenPod {
+fn pod(change: impl FnOnce(&mut Value)) -> SlimPod {
     let mut pod = json!({
         "metadata": {
             "name": "shop-5d8f-x1", "namespace": "sales", "uid": "u-1",
@@ -35,24 +35,24 @@ fn pod(change: impl FnOnce(&mut Value)) -> SeenPod {
     serde_json::from_value(pod).unwrap()
 }
 
-fn service(name: &str, spec: Value) -> SeenService {
+fn service(name: &str, spec: Value) -> SlimService {
     let service = json!({ "metadata": { "name": name, "namespace": "sales" }, "spec": spec });
     serde_json::from_value(service).unwrap()
 }
 
-fn shop(ports: Value) -> SeenService {
+fn shop(ports: Value) -> SlimService {
     service(
         "shop",
         json!({ "selector": { "app": "shop" }, "clusterIP": "10.96.0.3", "ports": ports }),
     )
 }
 
-fn role_of(pod: &SeenPod, services: &[SeenService]) -> PodRole {
+fn role_of(pod: &SlimPod, services: &[SlimService]) -> PodRole {
     role(pod, None, services.iter())
 }
 
 /// The networking of the pod's Dataplane, which the door takes.
-fn networking(pod: &SeenPod, services: &[SeenService]) -> Value {
+fn networking(pod: &SlimPod, services: &[SlimService]) -> Value {
     let PodRole::Proxy(mut object, complaint) = role_of(pod, services) else {
         panic!("{:?}", role_of(pod, services));
     };
@@ -121,7 +121,7 @@ fn each_tcp_port_of_each_service_is_an_inbound_with_the_readiness_of_its_contain
 #[test]
 fn a_pod_that_leaves_gets_nothing_new_and_one_that_has_ended_is_no_proxy() {
     let services = [shop(json!([{ "port": 80, "targetPort": "http" }]))];
-    let ready = |pod: &SeenPod| networking(pod, &services)["inbound"][0]["health"]["ready"].clone();
+    let ready = |pod: &SlimPod| networking(pod, &services)["inbound"][0]["health"]["ready"].clone();
     let leaving = pod(|pod| pod["metadata"]["deletionTimestamp"] = "2026-12-20T12:00:00Z".into());
     assert_eq!(ready(&leaving), false);
     let unready = pod(|pod| pod["status"]["initContainerStatuses"][0]["ready"] = false.into());
@@ -327,7 +327,7 @@ fn a_change_of_a_service_concerns_the_pods_that_it_selects_or_did() {
             pod["metadata"]["labels"]["app"] = app.into();
         })
     };
-    let mut known = Known::default();
+    let mut known = PodCache::default();
     let stranger = pod(|pod| pod["metadata"]["annotations"] = json!({}));
     let pods = vec![
         named("a", "shop"),
@@ -335,18 +335,32 @@ fn a_change_of_a_service_concerns_the_pods_that_it_selects_or_did() {
         named("c", "other"),
         stranger,
     ];
-    assert_eq!(known.take(Seen::Pod(Sighting::All(pods))).pods.len(), 3);
-    known.take(Seen::Service(Sighting::All(vec![shop(json!([]))])));
+    assert_eq!(
+        known
+            .take(CacheEvent::Pod(WatcherEvent::All(pods)))
+            .pods
+            .len(),
+        3
+    );
+    known.take(CacheEvent::Service(WatcherEvent::All(vec![shop(
+        json!([]),
+    )])));
     let moved = service("shop", json!({ "selector": { "app": "cart" } }));
-    let touched = known.take(Seen::Service(Sighting::Now(moved.clone())));
+    let touched = known.take(CacheEvent::Service(WatcherEvent::Now(moved.clone())));
     let names: Vec<_> = touched.pods.iter().map(|(_, name)| name.as_str()).collect();
     assert_eq!(names, ["a", "b"]);
-    let again = known.take(Seen::Service(Sighting::Now(moved)));
+    let again = known.take(CacheEvent::Service(WatcherEvent::Now(moved)));
     assert!(again.pods.is_empty() && again.services.is_empty());
     // One whose annotations are taken away is no proxy any more.
     let mut left = named("a", "shop");
     left.metadata.annotations.clear();
-    assert_eq!(known.take(Seen::Pod(Sighting::Now(left))).pods.len(), 1);
+    assert_eq!(
+        known
+            .take(CacheEvent::Pod(WatcherEvent::Now(left)))
+            .pods
+            .len(),
+        1
+    );
     assert!(known.role(&("sales".to_owned(), "a".to_owned())).is_none());
 }
 
@@ -360,7 +374,7 @@ fn services_in_the_mesh_are_marked_for_ingress_controllers_unless_somebody_says_
     let marks = |spec: Value, annotations: Value, injection: &str| {
         let service =
             json!({ "metadata": { "name": "a", "annotations": annotations }, "spec": spec });
-        let service: SeenService = serde_json::from_value(service).unwrap();
+        let service: SlimService = serde_json::from_value(service).unwrap();
         missing(&service, Some(&namespace(injection))).len()
     };
     assert_eq!(marks(json!({}), json!({}), "enabled"), 2);

@@ -2,13 +2,13 @@
 
 use jiff::Timestamp;
 
-use super::seen::{SeenMeta, SeenOwner};
+use super::observed::{SlimMeta, SlimOwner};
 
 /// The Deployment, CronJob or other owner of a pod; without one the pod itself.
 ///
 /// Whoever owns the owner is told by its name, which the controllers of Kubernetes make: nobody has to be asked.
-pub(super) fn workload(pod: &SeenMeta) -> &str {
-    let Some(SeenOwner { kind, name }) = pod.owner_references.first() else {
+pub(super) fn workload(pod: &SlimMeta) -> &str {
+    let Some(SlimOwner { kind, name }) = pod.owner_references.first() else {
         return &pod.name;
     };
     let of_owner = match kind.as_str() {

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-use super::words::ProxyWords;
+use super::annotations::ProxyAnnotations;
 
 /// `torii dp run` says there whether its Envoy serves.
 pub(crate) const READINESS_PORT: i32 = 9902;
@@ -28,7 +28,7 @@ pub(crate) struct ProxyContainer<'a> {
     /// Address of the zone's port for proxies.
     pub(crate) zone: &'a str,
     /// Settings from annotations.
-    pub(crate) words: &'a ProxyWords,
+    pub(crate) words: &'a ProxyAnnotations,
 }
 
 impl ProxyContainer<'_> {

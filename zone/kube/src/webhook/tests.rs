@@ -1,15 +1,15 @@
 use serde_json::{Value, json};
 use torii_resource::Mode;
 
-use super::judge::Judge;
-use crate::documents::ClusterHome;
+use super::validate::AdmissionValidator;
+use crate::resource_sync::ClusterOrigin;
 
 fn asked(mode: Mode, gateways: bool, operation: &str, object: Value) -> Value {
-    let judge = Judge {
+    let judge = AdmissionValidator {
         mode,
         beside: None,
         gateways,
-        home: ClusterHome::default(),
+        home: ClusterOrigin::default(),
     };
     let question = json!({
         "uid": "q-1",

@@ -7,19 +7,19 @@ use torii_resource::{Kind, Resource, ResourceKey, kinds};
 
 use crate::model::{Egress, IndexedEgress, Ingress, SecretData};
 
-use super::ingress::{self, Ingresses, Ways, has_open_gateways, have_other_tags};
+use super::hostnames::NameChanges;
+use super::ingress::{self, IngressRoutes, Ingresses, has_open_gateways, have_other_tags};
 use super::mesh::MeshIndex;
-use super::names::NameChanges;
-use super::{Index, Touched, carried};
+use super::{AffectedProxies, Index, opaque};
 
 impl Index {
     pub(super) fn apply_one(
         &mut self,
         key: &ResourceKey,
         resource: Option<&Resource>,
-        touched: &mut Touched,
+        touched: &mut AffectedProxies,
     ) {
-        if carried::is_policy(key) {
+        if opaque::is_policy(key) {
             touched.problems |= self.carried.put(key, resource);
             return;
         }
@@ -51,7 +51,7 @@ impl Index {
         &mut self,
         key: &ResourceKey,
         resource: Option<&Resource>,
-        touched: &mut Touched,
+        touched: &mut AffectedProxies,
     ) -> Option<Result<(), prost::DecodeError>> {
         let is_mesh = key.kind.as_str() == kinds::Mesh::DESCRIPTOR.name;
         let name = if is_mesh { &key.name } else { &key.mesh };
@@ -111,7 +111,7 @@ impl Index {
         read
     }
 
-    fn put_ca(&mut self, mesh: &str, ca: Option<Arc<SecretData>>, touched: &mut Touched) {
+    fn put_ca(&mut self, mesh: &str, ca: Option<Arc<SecretData>>, touched: &mut AffectedProxies) {
         let before = self.around.cas.remove(mesh);
         if let Some(ca) = &ca {
             self.around.cas.insert(mesh.to_owned(), ca.clone());
@@ -131,7 +131,7 @@ impl Index {
         &mut self,
         key: &ResourceKey,
         resource: Option<&Resource>,
-        touched: &mut Touched,
+        touched: &mut AffectedProxies,
     ) -> Result<(), prost::DecodeError> {
         let (new, result) = split(resource.map(IndexedEgress::decode));
         let before = self.egresses.remove(&key.name);
@@ -162,7 +162,7 @@ impl Index {
         &mut self,
         key: &ResourceKey,
         resource: Option<&Resource>,
-        touched: &mut Touched,
+        touched: &mut AffectedProxies,
     ) -> Result<(), prost::DecodeError> {
         let (new, result) = split(resource.map(Ingress::decode));
         let zone = self.around.zone.clone();
@@ -197,7 +197,7 @@ impl Index {
         }
         let differs = before != *now;
         for (mesh, service) in ingress::difference(&before.remotes, &now.remotes) {
-            let of = |ways: &'_ Ways| ways.remotes.get(mesh)?.get(service).cloned();
+            let of = |ways: &'_ IngressRoutes| ways.remotes.get(mesh)?.get(service).cloned();
             let (last, next) = (of(&before), of(now));
             if have_other_tags(last.as_deref(), next.as_deref()) {
                 self.names.stale(NameChanges::of_service(service));

@@ -8,15 +8,21 @@ use imbl::OrdMap;
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_resource::tags::{ZONE, match_rank};
 
+use crate::index::available_services::of_service;
 use crate::index::mesh::MeshIndex;
-use crate::index::offer::of_service;
-use crate::index::tables::{Named, Surroundings};
+use crate::index::tables::{CrossMeshContext, ReferencedNames};
 use crate::model::{MeshSettings, PolicySet, ProxyId, SidecarProxy, ZoneProxy};
-use crate::view::{ClientView, EgressMesh, EgressService, External, Reach, SidecarView};
+use crate::view::{
+    EgressMesh, EgressService, ExternalServiceView, OutboundView, SidecarView, UpstreamView,
+};
 
 impl MeshIndex {
     /// View of this mesh for an egress; none when the mesh wants no egress.
-    pub(super) fn egress(&self, proxy: &ZoneProxy, around: &Surroundings) -> Option<EgressMesh> {
+    pub(super) fn egress(
+        &self,
+        proxy: &ZoneProxy,
+        around: &CrossMeshContext,
+    ) -> Option<EgressMesh> {
         let tables = self.tables();
         let settings = tables.settings();
         if !settings.egress() {
@@ -55,7 +61,7 @@ impl MeshIndex {
                 ca: around.cas.get(mesh).cloned(),
                 absent: around.absent,
                 ranges: around.ranges.clone(),
-                client: Some(ClientView {
+                client: Some(OutboundView {
                     reach,
                     names: OrdMap::new(),
                     across: BTreeMap::new(),
@@ -74,10 +80,10 @@ impl MeshIndex {
         &self,
         names: &BTreeSet<Arc<str>>,
         proxy: &ZoneProxy,
-        around: &Surroundings,
-    ) -> Reach {
+        around: &CrossMeshContext,
+    ) -> UpstreamView {
         let tables = self.tables();
-        let named = Named {
+        let named = ReferencedNames {
             services: names.iter(),
             secrets: names
                 .iter()
@@ -104,7 +110,7 @@ impl MeshIndex {
                     zone.is_none_or(|zone| *zone == *around.zone)
                 });
                 let services: Vec<_> = services.cloned().collect();
-                let external = External {
+                let external = ExternalServiceView {
                     services,
                     permitted: true,
                 };

@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::tags::Tags;
-use torii_resource::{TextMap, policy};
+use torii_resource::{CompactMap, policy};
 
 use crate::model::{IndexedExternalService, PolicySet};
-use crate::view::External;
+use crate::view::ExternalServiceView;
 
 /// ExternalServices of one mesh by name, and by service.
 #[derive(Debug, Default)]
-pub(super) struct Externals {
+pub(super) struct ExternalServices {
     by_name: BTreeMap<Arc<str>, Arc<IndexedExternalService>>,
     by_service: BTreeMap<Arc<str>, BTreeMap<Arc<str>, Arc<IndexedExternalService>>>,
 }
 
-impl Externals {
+impl ExternalServices {
     /// Puts one in, or takes it out; the former value.
     pub(super) fn put(
         &mut self,
@@ -50,12 +50,12 @@ impl Externals {
         service: &str,
         policies: &PolicySet,
         proxy: &[&Tags],
-    ) -> Option<External> {
+    ) -> Option<ExternalServiceView> {
         let services: Vec<_> = self.by_service.get(service)?.values().cloned().collect();
         let permitted = services
             .iter()
             .any(|external| permits(policies, proxy, &external.tags));
-        Some(External {
+        Some(ExternalServiceView {
             services,
             permitted,
         })
@@ -120,7 +120,7 @@ impl Externals {
 
 /// Whether proxies with these tag sets may reach an external service with those (policies §4.2). Without any
 /// TrafficPermission everybody may (gateway-xds §4.3).
-fn permits(policies: &PolicySet, proxy: &[&Tags], external: &TextMap) -> bool {
+fn permits(policies: &PolicySet, proxy: &[&Tags], external: &CompactMap) -> bool {
     let permissions = policies.of::<TrafficPermission>();
     permissions.clone().next().is_none()
         || policy::for_inbound(permissions, external)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use torii_resource::tags::Tags;
 
-use crate::index::lookup::Selecting;
+use crate::index::lookup::SelectorIndex;
 use crate::model::Gateway;
 use crate::select;
 
@@ -13,7 +13,7 @@ use crate::select;
 #[derive(Debug, Default)]
 pub(super) struct Gateways {
     by_name: BTreeMap<Arc<str>, Arc<Gateway>>,
-    selecting: Selecting,
+    selecting: SelectorIndex,
 }
 
 impl Gateways {

@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use torii_resource::TextMap;
+use torii_resource::CompactMap;
 use torii_resource::tags::MESH;
 
 use crate::index::tunnel::{Tunnels, tunnels};
-use crate::model::{Elsewhere, Ingress, IngressTunnels, ProxyId, Remote, ZoneProxy, ingress};
+use crate::model::{
+    Ingress, IngressTunnels, ProxyId, RemoteEndpoint, RemoteService, ZoneProxy, ingress,
+};
 
 /// Instances in other zones, by mesh and service.
-pub(super) type Remotes = BTreeMap<String, OrdMap<Arc<str>, Arc<Elsewhere>>>;
+pub(super) type RemoteEndpoints = BTreeMap<String, OrdMap<Arc<str>, Arc<RemoteService>>>;
 
 /// ZoneIngresses by name.
 #[derive(Debug, Default)]
@@ -24,10 +26,10 @@ pub(super) struct Ingresses {
 
 /// The ways into other zones.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Ways {
-    pub(super) remotes: Remotes,
+pub(super) struct IngressRoutes {
+    pub(super) remotes: RemoteEndpoints,
     /// ExternalServices to be reached from other zones alone: those have egresses that lead to them.
-    pub(super) outside: Remotes,
+    pub(super) outside: RemoteEndpoints,
     /// Number of different addresses.
     pub(super) addresses: u32,
 }
@@ -81,7 +83,7 @@ impl Ingresses {
     ///
     /// Ingresses behind one address are instances of one: each counts all that its zone has, so the first by name that
     /// has anything speaks for all of them.
-    pub(super) fn ways(&self, zone: &str, known: &Ways) -> Ways {
+    pub(super) fn ways(&self, zone: &str, known: &IngressRoutes) -> IngressRoutes {
         let mut claimed = BTreeSet::new();
         let (mut inside, mut outside) = (Found::new(), Found::new());
         for (name, one) in &self.by_name {
@@ -100,7 +102,7 @@ impl Ingresses {
                     &mut inside
                 };
                 let of_mesh = found.entry(&available.mesh).or_default();
-                of_mesh.entry(service).or_default().push(Remote {
+                of_mesh.entry(service).or_default().push(RemoteEndpoint {
                     address: one.address.clone(),
                     port: one.port,
                     tags: (&available.tags).into(),
@@ -109,7 +111,7 @@ impl Ingresses {
                 });
             }
         }
-        Ways {
+        IngressRoutes {
             remotes: shared(inside, &known.remotes),
             outside: shared(outside, &known.outside),
             addresses: u32::try_from(claimed.len()).unwrap_or(u32::MAX),
@@ -118,10 +120,10 @@ impl Ingresses {
 }
 
 /// Instances by mesh and service.
-type Found<'a> = BTreeMap<&'a str, BTreeMap<&'a str, Vec<Remote>>>;
+type Found<'a> = BTreeMap<&'a str, BTreeMap<&'a str, Vec<RemoteEndpoint>>>;
 
 /// Collects what was found, by mesh and service. What `known` has alike stays the same `Arc`.
-fn shared(found: Found<'_>, known: &Remotes) -> Remotes {
+fn shared(found: Found<'_>, known: &RemoteEndpoints) -> RemoteEndpoints {
     let remotes = found.into_iter().map(|(mesh, services)| {
         let mut all = known.get(mesh).cloned().unwrap_or_default();
         let gone = all
@@ -133,7 +135,7 @@ fn shared(found: Found<'_>, known: &Remotes) -> Remotes {
         }
         for (service, mut remotes) in services {
             remotes.sort_unstable();
-            let elsewhere = Elsewhere { remotes };
+            let elsewhere = RemoteService { remotes };
             if all.get(service).is_none_or(|known| **known != elsewhere) {
                 all.insert(Arc::from(service), Arc::new(elsewhere));
             }
@@ -144,8 +146,8 @@ fn shared(found: Found<'_>, known: &Remotes) -> Remotes {
 }
 
 /// Whether instances elsewhere have tags that none had before, or the other way round.
-pub(super) fn have_other_tags(before: Option<&Elsewhere>, now: Option<&Elsewhere>) -> bool {
-    let tags = |one: Option<&Elsewhere>| -> BTreeSet<TextMap> {
+pub(super) fn have_other_tags(before: Option<&RemoteService>, now: Option<&RemoteService>) -> bool {
+    let tags = |one: Option<&RemoteService>| -> BTreeSet<CompactMap> {
         let remotes = one.into_iter().flat_map(|one| &one.remotes);
         remotes.map(|remote| remote.tags.clone()).collect()
     };
@@ -153,17 +155,17 @@ pub(super) fn have_other_tags(before: Option<&Elsewhere>, now: Option<&Elsewhere
 }
 
 /// Whether gateways that are open to all meshes are among these instances.
-pub(super) fn has_open_gateways(elsewhere: &Elsewhere) -> bool {
+pub(super) fn has_open_gateways(elsewhere: &RemoteService) -> bool {
     let mut remotes = elsewhere.remotes.iter();
     remotes.any(|remote| remote.tags.contains_key(MESH))
 }
 
 /// The services of which two states of other zones differ, by mesh.
 pub(super) fn difference<'a>(
-    before: &'a Remotes,
-    after: &'a Remotes,
+    before: &'a RemoteEndpoints,
+    after: &'a RemoteEndpoints,
 ) -> BTreeSet<(&'a str, &'a str)> {
-    let differs = |one: &'a Remotes, other: &'a Remotes| {
+    let differs = |one: &'a RemoteEndpoints, other: &'a RemoteEndpoints| {
         one.iter().flat_map(move |(mesh, services)| {
             let others = other.get(mesh);
             services

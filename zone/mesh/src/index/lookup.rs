@@ -36,12 +36,12 @@ fn wanted(selector: &Tags) -> Option<&str> {
 
 /// Things that select: from tags to those whose selectors may match them.
 #[derive(Debug, Default)]
-pub(super) struct Selecting {
+pub(super) struct SelectorIndex {
     by_service: BTreeMap<String, Names>,
     any: Names,
 }
 
-impl Selecting {
+impl SelectorIndex {
     pub(super) fn insert(&mut self, name: &Arc<str>, selectors: &[Tags]) {
         if selectors.is_empty() {
             self.any.insert(name.clone());
@@ -76,12 +76,12 @@ impl Selecting {
 
 /// Things that have tags: from selectors to those that they may match.
 #[derive(Debug, Default)]
-pub(super) struct Tagged {
+pub(super) struct TagIndex {
     by_service: BTreeMap<String, Names>,
     all: Names,
 }
 
-impl Tagged {
+impl TagIndex {
     pub(super) fn insert<'a>(
         &mut self,
         name: &Arc<str>,

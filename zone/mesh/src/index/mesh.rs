@@ -2,32 +2,32 @@
 //!
 //! What a change does is in `change` and `policies`, who is in which class in `members`.
 
-mod audience;
 mod change;
-mod clients;
+mod dependents;
 mod members;
+mod outbounds;
 mod policies;
-mod shadow;
+mod shadowed;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use torii_resource::{Kind, ResourceKey, kinds};
 
-use crate::index::Overshadowed;
-use crate::index::Touched;
-use crate::index::class::Class;
-use crate::index::contested::GatewayMove;
-use crate::index::lookup::Tagged;
-use crate::index::names::{KnownNames, NameChanges};
-use crate::index::tables::{Surroundings, Tables};
+use crate::index::AffectedProxies;
+use crate::index::ShadowedGateway;
+use crate::index::group::GatewayGroup;
+use crate::index::hostnames::{AllocatedHostnames, NameChanges};
+use crate::index::lookup::TagIndex;
+use crate::index::port_conflicts::GatewayAddressChange;
+use crate::index::tables::{CrossMeshContext, Tables};
 use crate::model::{GatewayProxy, ProxyId, SecretData, SidecarProxy};
 use crate::protocol::Protocol;
 use crate::view::{GatewayView, SidecarView};
 
-use audience::Audience;
-pub(super) use clients::OpenGateways;
+use dependents::ServiceDependents;
 use members::touch_where;
+pub(super) use outbounds::OpenGateways;
 
 type Decoded = Result<(), prost::DecodeError>;
 
@@ -37,25 +37,25 @@ pub(super) struct MeshIndex {
     tables: Tables,
     /// Gateway proxies, each with the name of its class.
     proxies: BTreeMap<Arc<str>, (Arc<GatewayProxy>, Arc<str>)>,
-    classes: BTreeMap<Arc<str>, Class>,
+    classes: BTreeMap<Arc<str>, GatewayGroup>,
     /// Proxies that were lost.
     pub(super) lost: BTreeSet<Arc<str>>,
     /// Classes by their own tags: for changed MeshGateways.
-    by_proxy_tags: Tagged,
+    by_proxy_tags: TagIndex,
     /// Classes by the merged tags of their listeners: for changed routes.
-    by_listener_tags: Tagged,
+    by_listener_tags: TagIndex,
     /// Classes by the services that they use: for changed endpoints.
     users: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
     /// Proxies beside applications by the services that they may send to.
-    audience: Audience,
+    audience: ServiceDependents,
     /// Number of changes of gateways that are open to other meshes.
     open_changes: u64,
     /// Changes of names, and of what gives them, since somebody asked.
     name_changes: NameChanges,
     /// Found when somebody looks, and for as long as MeshGateways, classes and the first member of each stay the same.
-    overshadowed: OnceLock<Vec<Overshadowed>>,
+    overshadowed: OnceLock<Vec<ShadowedGateway>>,
     /// Gateways that came and went since somebody asked.
-    moves: Vec<GatewayMove>,
+    moves: Vec<GatewayAddressChange>,
 }
 
 impl MeshIndex {
@@ -65,10 +65,10 @@ impl MeshIndex {
             proxies: BTreeMap::new(),
             classes: BTreeMap::new(),
             lost: BTreeSet::new(),
-            by_proxy_tags: Tagged::default(),
-            by_listener_tags: Tagged::default(),
+            by_proxy_tags: TagIndex::default(),
+            by_listener_tags: TagIndex::default(),
             users: BTreeMap::new(),
-            audience: Audience::default(),
+            audience: ServiceDependents::default(),
             open_changes: 0,
             name_changes: NameChanges::default(),
             overshadowed: OnceLock::new(),
@@ -76,11 +76,11 @@ impl MeshIndex {
         }
     }
 
-    pub(super) fn class(&self, name: &str) -> Option<&Class> {
+    pub(super) fn class(&self, name: &str) -> Option<&GatewayGroup> {
         self.classes.get(name)
     }
 
-    pub(super) fn take_moves(&mut self) -> Vec<GatewayMove> {
+    pub(super) fn take_moves(&mut self) -> Vec<GatewayAddressChange> {
         std::mem::take(&mut self.moves)
     }
 
@@ -94,7 +94,7 @@ impl MeshIndex {
         self.proxies.values().map(|(proxy, _)| &proxy.id)
     }
 
-    pub(super) fn view(&self, name: &str, around: &Surroundings) -> Option<GatewayView> {
+    pub(super) fn view(&self, name: &str, around: &CrossMeshContext) -> Option<GatewayView> {
         let (proxy, class) = self.proxies.get(name)?;
         Some(self.classes.get(class)?.view(proxy, &self.tables, around))
     }
@@ -102,9 +102,9 @@ impl MeshIndex {
     pub(super) fn sidecar(
         &self,
         name: &str,
-        around: &Surroundings,
+        around: &CrossMeshContext,
         open_gateways: &OpenGateways<'_>,
-        names: Option<&KnownNames>,
+        names: Option<&AllocatedHostnames>,
     ) -> Option<SidecarView> {
         let mesh = self.tables.settings();
         let proxy = Arc::new(self.dataplane(name)?);
@@ -144,7 +144,7 @@ impl MeshIndex {
     pub(super) fn is_open(&self, name: &str) -> bool {
         let class = self.proxies.get(name).map(|(_, class)| class);
         let class = class.and_then(|class| self.classes.get(class));
-        class.is_some_and(Class::crosses_meshes)
+        class.is_some_and(GatewayGroup::crosses_meshes)
     }
 
     pub(super) fn has_class(&self, name: &str) -> bool {
@@ -178,10 +178,10 @@ impl MeshIndex {
     }
 
     /// Touches everybody who reads what is around the mesh: `egress`, the ways out of the zone; else other meshes' CAs.
-    pub(super) fn surroundings_changed(&mut self, egress: bool, touched: &mut Touched) {
+    pub(super) fn surroundings_changed(&mut self, egress: bool, touched: &mut AffectedProxies) {
         if !egress {
             self.touch_clients(touched);
-            touch_where(&mut self.classes, Class::crosses_meshes, touched);
+            touch_where(&mut self.classes, GatewayGroup::crosses_meshes, touched);
         } else if self.tables.settings().egress() {
             self.touch_clients(touched);
             touch_where(&mut self.classes, |_| true, touched);
@@ -189,7 +189,7 @@ impl MeshIndex {
     }
 
     /// Touches everybody who connects to anything: host names have other addresses.
-    pub(super) fn hosts_changed(&mut self, touched: &mut Touched) {
+    pub(super) fn hosts_changed(&mut self, touched: &mut AffectedProxies) {
         self.touch_clients(touched);
         touch_where(&mut self.classes, |_| true, touched);
     }
@@ -201,7 +201,7 @@ impl MeshIndex {
     }
 
     /// Touches everybody who may reach other zones: there are more or fewer ways into them.
-    pub(super) fn ways_changed(&mut self, touched: &mut Touched) {
+    pub(super) fn ways_changed(&mut self, touched: &mut AffectedProxies) {
         if self.has_mtls() {
             self.hosts_changed(touched);
         }
@@ -213,7 +213,11 @@ impl MeshIndex {
     }
 
     /// Other names or addresses lead to these services: everybody who may use them.
-    pub(super) fn names_changed(&self, services: &BTreeSet<Arc<str>>, touched: &mut Touched) {
+    pub(super) fn names_changed(
+        &self,
+        services: &BTreeSet<Arc<str>>,
+        touched: &mut AffectedProxies,
+    ) {
         let of_all = self.audience.of_all().filter(|_| !services.is_empty());
         let some = services.iter();
         let some = some.flat_map(|service| self.audience.naming(service));
@@ -230,7 +234,7 @@ impl MeshIndex {
     }
 
     /// Touches everybody who has the mesh's own CA.
-    pub(super) fn ca_changed(&mut self, touched: &mut Touched) {
+    pub(super) fn ca_changed(&mut self, touched: &mut AffectedProxies) {
         self.touch_sidecars(touched);
         touch_where(&mut self.classes, |_| true, touched);
     }

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use torii_resource::tags::Tags;
 
-use crate::index::lookup::Selecting;
+use crate::index::lookup::SelectorIndex;
 use crate::model::IndexedRoute;
 
 /// MeshGatewayRoutes of one mesh by name.
 #[derive(Debug, Default)]
 pub(super) struct Routes {
     by_name: BTreeMap<Arc<str>, Arc<IndexedRoute>>,
-    selecting: Selecting,
+    selecting: SelectorIndex,
 }
 
 impl Routes {

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
 
-use torii_resource::TextMap;
+use torii_resource::CompactMap;
 use torii_resource::kinds::Dataplane;
 use torii_resource::tags::{Tags, match_rank};
 
@@ -164,12 +164,12 @@ impl Services {
     }
 
     /// Tags and port of each inbound, ready or not.
-    pub(super) fn instances(&self) -> impl Iterator<Item = (&TextMap, u32)> {
+    pub(super) fn instances(&self) -> impl Iterator<Item = (&CompactMap, u32)> {
         self.members.0.values().map(tags_and_port)
     }
 
     /// The same of one service.
-    pub(super) fn instances_of(&self, service: &str) -> impl Iterator<Item = (&TextMap, u32)> {
+    pub(super) fn instances_of(&self, service: &str) -> impl Iterator<Item = (&CompactMap, u32)> {
         let known = self.by_name.get_key_value(service).into_iter();
         let inbounds = known.flat_map(|(service, _)| self.members.of(service));
         inbounds.map(tags_and_port)
@@ -232,7 +232,7 @@ impl Services {
     }
 }
 
-fn tags_and_port(inbound: &IndexedInbound) -> (&TextMap, u32) {
+fn tags_and_port(inbound: &IndexedInbound) -> (&CompactMap, u32) {
     (&inbound.endpoint.tags, inbound.endpoint.port)
 }
 

@@ -3,22 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_names::AddressRanges;
 use torii_resource::tags::Tags;
+use torii_vip::ActiveVipCidrs;
 
 use crate::index::dataplane::Dataplanes;
-use crate::index::declared::DeclaredServices;
-use crate::index::departed::Departed;
-use crate::index::external::Externals;
+use crate::index::external::ExternalServices;
 use crate::index::gateway::Gateways;
-use crate::index::ingress::Ways;
+use crate::index::ingress::IngressRoutes;
+use crate::index::mesh_service::MeshServices;
+use crate::index::protocol_cache::LastKnownProtocols;
 use crate::index::route::Routes;
 use crate::index::service::Services;
 use crate::model::{
-    CaSource, Egress, Elsewhere, GatewayProxy, Home, MeshSettings, PolicySet, SecretData,
-    address_of, admin,
+    CaSource, Egress, GatewayProxy, LocalAddresses, MeshSettings, PolicySet, RemoteService,
+    SecretData, address_of, admin,
 };
-use crate::view::{AbsentSecrets, HostAddresses, Reach};
+use crate::view::{HostAddresses, MissingSecretPolicy, UpstreamView};
 
 /// The tables of one mesh.
 #[derive(Debug)]
@@ -30,9 +30,9 @@ pub(super) struct Tables {
     pub(super) gateways: Gateways,
     pub(super) routes: Routes,
     pub(super) services: Services,
-    pub(super) departed: Departed,
-    pub(super) externals: Externals,
-    pub(super) declared: DeclaredServices,
+    pub(super) departed: LastKnownProtocols,
+    pub(super) externals: ExternalServices,
+    pub(super) declared: MeshServices,
     pub(super) policies: PolicySet,
     pub(super) secrets: BTreeMap<Arc<str>, Arc<SecretData>>,
 }
@@ -46,9 +46,9 @@ impl Tables {
             gateways: Gateways::default(),
             routes: Routes::default(),
             services: Services::default(),
-            departed: Departed::default(),
-            externals: Externals::default(),
-            declared: DeclaredServices::default(),
+            departed: LastKnownProtocols::default(),
+            externals: ExternalServices::default(),
+            declared: MeshServices::default(),
             policies: PolicySet::default(),
             secrets: BTreeMap::new(),
         }
@@ -81,14 +81,14 @@ impl Tables {
     /// Reach of proxies with these tag sets: all that is behind these names.
     pub(super) fn reach<'a>(
         &self,
-        named: Named<impl Iterator<Item = &'a Arc<str>> + Clone>,
+        named: ReferencedNames<impl Iterator<Item = &'a Arc<str>> + Clone>,
         proxy: &[&Tags],
-        (home, ipv6): (Home, bool),
-        around: &Surroundings,
-    ) -> Reach {
+        (home, ipv6): (LocalAddresses, bool),
+        around: &CrossMeshContext,
+    ) -> UpstreamView {
         let mesh = self.settings();
         let services = || named.services.clone();
-        Reach {
+        UpstreamView {
             zone: around.zone.clone(),
             ipv6,
             home,
@@ -132,15 +132,15 @@ impl Tables {
     pub(super) fn reach_all(
         &self,
         proxy: &[&Tags],
-        place: (Home, bool),
-        around: &Surroundings,
-    ) -> Reach {
-        let outside = Named {
+        place: (LocalAddresses, bool),
+        around: &CrossMeshContext,
+    ) -> UpstreamView {
+        let outside = ReferencedNames {
             services: self.externals.services(),
             secrets: self.externals.all_secrets().cloned().collect(),
         };
         let elsewhere = around.ways.remotes.get(&*self.mesh);
-        Reach {
+        UpstreamView {
             services: self.services.settled().clone(),
             departed: self.departed.all().clone(),
             elsewhere: elsewhere.cloned().unwrap_or_default(),
@@ -163,14 +163,14 @@ impl Tables {
 
 /// Services and secrets that proxies name.
 #[derive(Debug)]
-pub(super) struct Named<S> {
+pub(super) struct ReferencedNames<S> {
     pub(super) services: S,
     pub(super) secrets: BTreeSet<Arc<str>>,
 }
 
 /// Surroundings of a mesh: all that it sees and that is not its own.
 #[derive(Debug)]
-pub(super) struct Surroundings {
+pub(super) struct CrossMeshContext {
     /// The zone; empty when there are no zones.
     pub(super) zone: Arc<str>,
     /// ZoneEgresses of the zone.
@@ -178,18 +178,18 @@ pub(super) struct Surroundings {
     /// Addresses of host names.
     pub(super) hosts: Arc<HostAddresses>,
     /// Ways into other zones.
-    pub(super) ways: Ways,
+    pub(super) ways: IngressRoutes,
     /// Certificates of the CAs of meshes with mTLS, by mesh.
     pub(super) cas: BTreeMap<String, Arc<SecretData>>,
     /// Substitute for secrets that are not there.
-    pub(super) absent: AbsentSecrets,
+    pub(super) absent: MissingSecretPolicy,
     /// Networks of the virtual addresses.
-    pub(super) ranges: Arc<AddressRanges>,
+    pub(super) ranges: Arc<ActiveVipCidrs>,
 }
 
-impl Surroundings {
+impl CrossMeshContext {
     /// Instances of a service in other zones.
-    pub(super) fn elsewhere(&self, mesh: &str, service: &str) -> Option<&Arc<Elsewhere>> {
+    pub(super) fn elsewhere(&self, mesh: &str, service: &str) -> Option<&Arc<RemoteService>> {
         self.ways.remotes.get(mesh)?.get(service)
     }
 

@@ -23,7 +23,7 @@ use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::tags::Tags;
 use torii_resource::{Resource, ResourceKey, Revision, Stamp, kinds};
 
-use super::{Index, Touched};
+use super::{AffectedProxies, Index};
 use crate::model::ProxyId;
 use crate::view::GatewayView;
 
@@ -126,16 +126,16 @@ fn id(name: &str) -> ProxyId {
 }
 
 /// Puts a resource into the index; of who is touched only gateways are returned.
-fn put(index: &mut Index, resource: Resource) -> Touched {
-    Touched {
+fn put(index: &mut Index, resource: Resource) -> AffectedProxies {
+    AffectedProxies {
         sidecars: BTreeSet::new(),
         problems: false,
         ..index.apply([(resource.key.clone(), Some(Arc::new(resource)))])
     }
 }
 
-fn delete(index: &mut Index, resource: &Resource) -> Touched {
-    Touched {
+fn delete(index: &mut Index, resource: &Resource) -> AffectedProxies {
+    AffectedProxies {
         sidecars: BTreeSet::new(),
         problems: false,
         ..index.apply([(resource.key.clone(), None)])
@@ -146,10 +146,10 @@ fn view(index: &Index, name: &str) -> GatewayView {
     index.view(&id(name)).unwrap()
 }
 
-fn only(names: &[&str]) -> Touched {
-    Touched {
+fn only(names: &[&str]) -> AffectedProxies {
+    AffectedProxies {
         proxies: names.iter().map(|name| id(name)).collect(),
-        ..Touched::default()
+        ..AffectedProxies::default()
     }
 }
 
@@ -270,9 +270,9 @@ fn the_proxy_that_a_mesh_gateway_has_lost_is_one_that_is_there() {
 #[test]
 fn a_proxy_that_is_deleted_or_no_gateway_any_more_is_gone() {
     let mut index = two_gateways();
-    let gone = |name: &str| Touched {
+    let gone = |name: &str| AffectedProxies {
         gone: BTreeSet::from([id(name)]),
-        ..Touched::default()
+        ..AffectedProxies::default()
     };
     assert_eq!(delete(&mut index, &proxy("a", "a")), gone("a"));
     assert_eq!(put(&mut index, backend("b", "other", 80, true)), gone("b"));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use torii_resource::tunnel::{TunnelRole, ports_behind};
 
-use crate::model::{HiddenIngress, HubIngress, Ingress, IngressTunnels};
+use crate::model::{AcceptorIngress, Ingress, IngressTunnels, InitiatorIngress};
 
 /// Reverse tunnels of the own zone's ingresses, by name of the ingress.
 pub(super) type Tunnels = BTreeMap<Arc<str>, IngressTunnels>;
@@ -19,7 +19,7 @@ pub(super) fn tunnels(ingresses: &BTreeMap<Arc<str>, Ingress>, zone: &str) -> Tu
         let end = own.tunnel.as_ref()?;
         let tunnels = match &end.role {
             TunnelRole::Hub { port } => {
-                let mut hidden: BTreeMap<u32, (&str, HiddenIngress)> = BTreeMap::new();
+                let mut hidden: BTreeMap<u32, (&str, InitiatorIngress)> = BTreeMap::new();
                 for one in remote() {
                     let Some(found) = behind(own, *port, one, zone) else {
                         continue;
@@ -51,11 +51,11 @@ pub(super) fn tunnels(ingresses: &BTreeMap<Arc<str>, Ingress>, zone: &str) -> Tu
 }
 
 /// A hidden ingress, if it is behind this one of the zone, which takes tunnels at `port`.
-fn behind(hub: &Ingress, port: u32, hidden: &Ingress, zone: &str) -> Option<HiddenIngress> {
+fn behind(hub: &Ingress, port: u32, hidden: &Ingress, zone: &str) -> Option<InitiatorIngress> {
     let end = hidden.tunnel.as_ref()?;
     let chosen = hidden.address == hub.address && ports_behind(port).contains(&hidden.port);
     let comes = matches!(&end.role, TunnelRole::Hidden { through } if through == zone);
-    (comes && chosen).then_some(HiddenIngress {
+    (comes && chosen).then_some(InitiatorIngress {
         id: end.id(&hidden.zone),
         port: hidden.port,
         key: end.key.clone()?,
@@ -63,13 +63,13 @@ fn behind(hub: &Ingress, port: u32, hidden: &Ingress, zone: &str) -> Option<Hidd
 }
 
 /// The end that takes the tunnels of a hidden ingress, if this is it.
-fn hub_of(hidden: &Ingress, hub: &Ingress) -> Option<HubIngress> {
+fn hub_of(hidden: &Ingress, hub: &Ingress) -> Option<AcceptorIngress> {
     let end = hub.tunnel.as_ref()?;
     let TunnelRole::Hub { port } = end.role else {
         return None;
     };
     let chosen = hidden.address == hub.address && ports_behind(port).contains(&hidden.port);
-    chosen.then_some(HubIngress {
+    chosen.then_some(AcceptorIngress {
         address: hub.address.clone(),
         port,
         key: end.key.clone()?,

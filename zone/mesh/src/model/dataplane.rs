@@ -17,7 +17,7 @@ use torii_resource::Resource;
 use torii_resource::kinds;
 use torii_resource::tags::{self, Tags};
 
-use crate::model::{Endpoint, Home, ProxyId, address_of};
+use crate::model::{Endpoint, LocalAddresses, ProxyId, address_of};
 use crate::protocol::Protocol;
 
 /// A builtin gateway's Dataplane.
@@ -50,10 +50,10 @@ impl GatewayProxy {
     }
 
     /// Home of the proxy, when its MeshGateway has listeners on these ports.
-    pub fn home(&self, ports: impl IntoIterator<Item = u32>) -> Home {
+    pub fn home(&self, ports: impl IntoIterator<Item = u32>) -> LocalAddresses {
         let own = address_of(&self.address);
         let listeners = ports.into_iter().filter_map(|port| Some((own?, port)));
-        Home {
+        LocalAddresses {
             loopback: self.is_loopback(),
             places: listeners.chain(admin(self.admin_port)).collect(),
         }
@@ -129,13 +129,13 @@ impl SidecarProxy {
     }
 
     /// Home of the proxy. Its inbounds lead to the application beside it, and so not back.
-    pub fn home(&self) -> Home {
+    pub fn home(&self) -> LocalAddresses {
         let networking = self.spec.networking.as_ref();
         let outbounds = self.outbounds().iter().filter_map(|outbound| {
             let address = Some(outbound.address.as_str()).filter(|address| !address.is_empty());
             Some((address_of(address.unwrap_or("127.0.0.1"))?, outbound.port))
         });
-        Home {
+        LocalAddresses {
             loopback: networking.is_some_and(|networking| is_loopback(&networking.address)),
             places: outbounds
                 .chain(networking.and_then(|networking| admin(admin_port(networking))))

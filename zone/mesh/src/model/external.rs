@@ -7,7 +7,7 @@ use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 use torii_resource::tags::SERVICE;
-use torii_resource::{Resource, ResourceKey, TextMap, kinds};
+use torii_resource::{CompactMap, Resource, ResourceKey, kinds};
 
 /// An ExternalService, decoded.
 #[derive(Clone, Debug, PartialEq)]
@@ -17,7 +17,7 @@ pub struct IndexedExternalService {
     /// Value of its tag `kuma.io/service`; empty when it has none.
     pub service: Arc<str>,
     /// Tags of the ExternalService, `kuma.io/service` among them.
-    pub tags: TextMap,
+    pub tags: CompactMap,
     /// `networking.address`: host and port as they were written.
     pub address: String,
     /// Whether applications reach it by its own host name too.

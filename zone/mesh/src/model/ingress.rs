@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
 use torii_resource::tags::{PROTOCOL, SERVICE};
-use torii_resource::{Resource, TextMap, kinds};
+use torii_resource::{CompactMap, Resource, kinds};
 
 use crate::model::{ProxyId, TunnelEnd, ZoneProxy};
 use crate::protocol::Protocol;
@@ -55,13 +55,13 @@ impl Ingress {
 
 /// Instances of one service in another zone that have the same tags, and the way to them. Ordered by address, then port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Remote {
+pub struct RemoteEndpoint {
     /// Address of the zone's ingress: IP address or host name.
     pub address: Arc<str>,
     /// Port of that address, 1..=65535 in valid resources.
     pub port: u32,
     /// Tags that the instances have.
-    pub tags: TextMap,
+    pub tags: CompactMap,
     /// Number of instances, at least 1.
     pub instances: u32,
     /// Name of the ZoneIngress.
@@ -70,12 +70,12 @@ pub struct Remote {
 
 /// Instances of one service in other zones, never empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Elsewhere {
+pub struct RemoteService {
     /// In order of address, port and tags.
-    pub remotes: Vec<Remote>,
+    pub remotes: Vec<RemoteEndpoint>,
 }
 
-impl Elsewhere {
+impl RemoteService {
     /// The protocol that all instances have in common.
     pub fn protocol(&self) -> Option<Protocol> {
         Protocol::common(self.remotes.iter().map(|remote| {

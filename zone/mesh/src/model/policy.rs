@@ -1,13 +1,13 @@
 //! Policies of all kinds, found by kind.
 //!
-//! Whoever reads them reads as one [`Side`], and the compiler refuses kinds that do not say that they govern it: the index
+//! Whoever reads them reads as one [`AttachmentPoint`], and the compiler refuses kinds that do not say that they govern it: the index
 //! would not tell that side when one of them changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_resource::policy::{
-    AnyPolicy, Candidate, ConnectionPolicy, Policy, PolicyKind, Side, governs,
+    AnyPolicy, AttachmentPoint, Candidate, ConnectionPolicy, Policy, PolicyKind, governs,
 };
 use torii_resource::tags::{TagRank, Tags};
 
@@ -75,7 +75,7 @@ impl PolicySet {
     }
 
     /// Policies that govern a side and select who has these tags.
-    pub(crate) fn selecting(&self, side: Side, tags: &Tags) -> Self {
+    pub(crate) fn selecting(&self, side: AttachmentPoint, tags: &Tags) -> Self {
         let by_kind = self.governing(side).filter_map(|(kind, table)| {
             let selecting = table.iter().filter(|(_, one)| one.selects(tags).is_some());
             let selecting: ByName = selecting
@@ -91,7 +91,7 @@ impl PolicySet {
     /// Policies for a listener with these merged tags.
     pub(crate) fn of_listener(&self, tags: &Tags) -> ListenerPolicies {
         let mut found = ListenerPolicies::default();
-        for (kind, _) in self.governing(Side::Listener) {
+        for (kind, _) in self.governing(AttachmentPoint::Listener) {
             found.update(kind, tags, self);
         }
         found
@@ -111,7 +111,7 @@ impl PolicySet {
                 })
     }
 
-    fn governing(&self, side: Side) -> impl Iterator<Item = (&'static str, &ByName)> {
+    fn governing(&self, side: AttachmentPoint) -> impl Iterator<Item = (&'static str, &ByName)> {
         let tables = self.by_kind.iter().map(|(kind, table)| (*kind, &**table));
         tables.filter(move |(_, table)| {
             let mut policies = table.values();
@@ -151,7 +151,7 @@ impl PartialEq for Ranked {
 impl ListenerPolicies {
     /// Policies of a kind, in order of name.
     pub fn of<K: ConnectionPolicy>(&self) -> Vec<Candidate<'_, K>> {
-        const { assert_governs::<K>(Side::Listener) };
+        const { assert_governs::<K>(AttachmentPoint::Listener) };
         let ranked = self.by_kind.get(K::DESCRIPTOR.name).into_iter().flatten();
         let candidates = ranked.filter_map(|one| {
             Some(Candidate {
@@ -181,7 +181,7 @@ impl ListenerPolicies {
 }
 
 /// Refuses to compile what would read policies of a kind that do not govern it.
-pub(crate) const fn assert_governs<K: PolicyKind>(side: Side) {
+pub(crate) const fn assert_governs<K: PolicyKind>(side: AttachmentPoint) {
     assert!(
         governs::<K>(side),
         "this kind of policies does not say that it governs what reads it here: add that to what its file says"

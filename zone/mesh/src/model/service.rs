@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use torii_resource::{TextMap, tags};
+use torii_resource::{CompactMap, tags};
 
 use crate::protocol::Protocol;
 
@@ -14,7 +14,7 @@ pub struct Endpoint {
     /// Port, 1..=65535 in valid resources.
     pub port: u32,
     /// Tags of the inbound.
-    pub tags: TextMap,
+    pub tags: CompactMap,
     /// Name of the Dataplane, in the mesh of the service.
     pub dataplane: Arc<str>,
 }

@@ -13,7 +13,7 @@ pub enum IngressTunnels {
         /// Port that the tunnels come to.
         port: u32,
         /// Ingresses at the other ends, in order of port.
-        hidden: Vec<HiddenIngress>,
+        hidden: Vec<InitiatorIngress>,
     },
     /// The ingress opens tunnels, for nobody connects to it; what comes through them is its own.
     Hidden {
@@ -22,13 +22,13 @@ pub enum IngressTunnels {
         /// The zone that the tunnels go to.
         through: String,
         /// The other end; none: no ingress of that zone takes tunnels, or it has not been chosen yet.
-        hub: Option<HubIngress>,
+        hub: Option<AcceptorIngress>,
     },
 }
 
 /// An ingress of another zone that nobody can connect to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HiddenIngress {
+pub struct InitiatorIngress {
     /// Server name of its tunnels, by which it calls itself.
     pub id: String,
     /// The port that leads to it.
@@ -39,7 +39,7 @@ pub struct HiddenIngress {
 
 /// An ingress of another zone that takes tunnels.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HubIngress {
+pub struct AcceptorIngress {
     /// IP address or host name.
     pub address: Arc<str>,
     /// Port that tunnels come to.

@@ -3,7 +3,7 @@
 use torii_proto::kuma::mesh::v1alpha1::EnvoyAdmin;
 use torii_resource::kinds::Dataplane;
 
-use crate::model::{Home, ProxyId, address_of, admin};
+use crate::model::{LocalAddresses, ProxyId, address_of, admin};
 
 /// An ingress or egress of the own zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,10 +33,10 @@ impl ZoneProxy {
     }
 
     /// Home of the proxy: its listener and its admin interface.
-    pub fn home(&self) -> Home {
+    pub fn home(&self) -> LocalAddresses {
         let own = address_of(&self.address);
         let listener = own.map(|ip| (ip, self.port));
-        Home {
+        LocalAddresses {
             loopback: own.is_some_and(|ip| ip.is_loopback()),
             places: listener.into_iter().chain(admin(self.admin_port)).collect(),
         }

@@ -6,25 +6,25 @@ use torii_proto::kuma::mesh::v1alpha1::fault_injection::Conf as Faults;
 use torii_proto::kuma::mesh::v1alpha1::rate_limit::conf::Http as Rate;
 
 use crate::explain::trace::RequestLimits;
-use crate::gateway::governed::{self, Effects, Governed};
+use crate::gateway::policies::{self, PolicyTarget, RoutePolicies};
 use crate::policy::retry::{FOR_SAFE_METHODS, Retries, SAFE_METHODS};
-use crate::reach::governing::Governing;
+use crate::upstream::policies::PolicySource;
 
 /// The limits of a request with this method on a route with these effects and backends.
 pub(super) fn of(
-    effects: &Effects,
+    effects: &RoutePolicies,
     method: &str,
     policies: &ListenerPolicies,
-    backends: &[Governed<'_>],
+    backends: &[PolicyTarget<'_>],
 ) -> RequestLimits {
     let times = effects.times;
     let connecting = backends.iter().map(|one| {
-        let times = Governing::Listener(policies).times(one.destination, one.protocol);
+        let times = PolicySource::Listener(policies).times(one.destination, one.protocol);
         (times.connect.seconds, times.connect.nanos)
     });
     let connecting = connecting.max();
-    let rate = governed::rate_limit(policies, backends);
-    let faults = governed::faults(policies, backends);
+    let rate = policies::rate_limit(policies, backends);
+    let faults = policies::faults(policies, backends);
     let mut limits = RequestLimits {
         request_timeout: times.and_then(|times| written(times.request)),
         stream_idle_timeout: times.and_then(|times| written(times.stream_idle)),

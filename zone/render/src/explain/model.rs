@@ -13,17 +13,17 @@ use torii_proto::envoy::config::route::v3::VirtualHost;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_resource::tags::Tags;
 
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::explain::trace::EndpointTrace;
-use crate::gateway::action::{Forwarding, RouteHost};
+use crate::gateway::action::{RouteContext, RouteHost};
 use crate::gateway::entry::{self, RouteEntry};
-use crate::gateway::hosts::{self, Host};
 use crate::gateway::listener::{Group, ListenerPort};
 use crate::gateway::plan::ChainTarget;
-use crate::gateway::{listener, route, sort, tags};
-use crate::part::PartError;
-use crate::proxy::renderer::{ShapeRenderer, SharedParts};
-use crate::reach::{backend, cluster, name};
-use crate::report::{PartPlace, Report};
+use crate::gateway::virtual_hosts::{self, Host};
+use crate::gateway::{listener, precedence, route, tags};
+use crate::proxy::renderer::{GroupRenderer, SharedResources};
+use crate::resource::XdsResourceError;
+use crate::upstream::{backend, cluster, name};
 
 /// An Envoy listener.
 #[derive(Debug)]
@@ -51,21 +51,21 @@ pub(super) struct Chain<'a> {
     pub(super) server_name: String,
     /// Name of the route configuration.
     pub(super) routes: String,
-    pub(super) way: Way<'a>,
+    pub(super) way: ChainDestination<'a>,
 }
 
 /// Destination of a filter chain.
 #[derive(Debug)]
-pub(super) enum Way<'a> {
+pub(super) enum ChainDestination<'a> {
     /// HTTP: to the virtual hosts of its route configuration.
     Hosts(Vec<Host<'a>>),
     /// Anything: to clusters, by weight.
-    Clusters(Vec<Piped<'a>>),
+    Clusters(Vec<TcpCluster<'a>>),
 }
 
 /// A cluster that connections go to.
 #[derive(Debug)]
-pub(super) struct Piped<'a> {
+pub(super) struct TcpCluster<'a> {
     pub(super) cluster: Arc<str>,
     pub(super) weight: u32,
     pub(super) destination: Option<&'a Tags>,
@@ -76,7 +76,7 @@ pub(super) struct Piped<'a> {
 pub(super) struct Model<'a> {
     view: &'a GatewayView,
     no_policies: ListenerPolicies,
-    report: RefCell<Report>,
+    report: RefCell<RenderDiagnostics>,
 }
 
 impl<'a> Model<'a> {
@@ -96,10 +96,11 @@ impl<'a> Model<'a> {
         let shared = ports
             .iter()
             .any(|port| port.protocol != Protocol::Http)
-            .then(|| ShapeRenderer::default().render(&self.view.shape));
+            .then(|| GroupRenderer::default().render(&self.view.shape));
         if let Some(shared) = &shared {
             let (errors, notes) = shared.faults();
-            let left_out = |note: &&PartError| ports.iter().any(|port| port.name == note.part);
+            let left_out =
+                |note: &&XdsResourceError| ports.iter().any(|port| port.name == note.part);
             report.repeat(errors);
             report.repeat(&notes.iter().filter(left_out).cloned().collect::<Vec<_>>());
         }
@@ -137,20 +138,20 @@ impl<'a> Model<'a> {
     pub(super) fn entries(&self, chain: &Chain<'a>, host: &Host<'a>) -> Vec<RouteEntry<'a>> {
         let mut report = self.report.borrow_mut();
         let entries = host.routes.iter().flat_map(|route| {
-            let place = PartPlace {
+            let place = DiagnosticLocation {
                 part: &chain.routes,
                 resource: &route.key,
             };
             entry::served(route, place, &mut report)
         });
         let mut entries: Vec<RouteEntry<'a>> = entries.collect();
-        entries.sort_unstable_by(sort::compare);
+        entries.sort_unstable_by(precedence::compare);
         entries
     }
 
     /// Context for writing the actions of routes.
-    pub(super) fn forwarding(&self) -> Forwarding<'a> {
-        Forwarding::new(&self.view.shape)
+    pub(super) fn forwarding(&self) -> RouteContext<'a> {
+        RouteContext::new(&self.view.shape)
     }
 
     /// The header that tells services who the gateway is.
@@ -201,11 +202,11 @@ impl<'a> Model<'a> {
 fn way<'a>(
     port: &ListenerPort<'a>,
     group: &Group<'a>,
-    shared: Option<&SharedParts>,
-    report: &mut Report,
-) -> Option<Way<'a>> {
-    let hosts = |served: &BTreeSet<&str>, report: &mut Report| {
-        Way::Hosts(hosts::hosts(group, served, report))
+    shared: Option<&SharedResources>,
+    report: &mut RenderDiagnostics,
+) -> Option<ChainDestination<'a>> {
+    let hosts = |served: &BTreeSet<&str>, report: &mut RenderDiagnostics| {
+        ChainDestination::Hosts(virtual_hosts::hosts(group, served, report))
     };
     let Some(shared) = shared else {
         return Some(hosts(&BTreeSet::from([&*group.hostname]), report));
@@ -219,11 +220,11 @@ fn way<'a>(
         .target
     {
         ChainTarget::Routes(_) => Some(hosts(&served.collect(), report)),
-        ChainTarget::Clusters(target) => Some(Way::Clusters(
+        ChainTarget::Clusters(target) => Some(ChainDestination::Clusters(
             target
                 .weights
                 .iter()
-                .map(|(cluster, weight)| Piped {
+                .map(|(cluster, weight)| TcpCluster {
                     cluster: cluster.clone(),
                     weight: *weight,
                     destination: destination(group, cluster),

@@ -4,7 +4,9 @@ use torii_mesh::{Index, ProxyId};
 use torii_resource::format::universal;
 use torii_resource::{Resource, Stamp};
 
-use super::{Author, EditKind, Explanation, Forwarded, GatewayRequest, RequestOutcome, explain};
+use super::{
+    EditKind, Explanation, Forwarded, GatewayRequest, RequestOutcome, ResponseSource, explain,
+};
 
 const WORLD: &str = "
 {type: Dataplane, name: gw, networking: {address: 127.0.0.1, gateway: {type: BUILTIN, tags: {kuma.io/service: gw}}}}
@@ -190,7 +192,7 @@ fn a_redirect_says_where_to() {
     let RequestOutcome::Answered(answered) = &said.outcome else {
         panic!("{said:?}");
     };
-    assert_eq!((answered.status, answered.by), (302, Author::Route));
+    assert_eq!((answered.status, answered.by), (302, ResponseSource::Route));
     assert_eq!(answered.location.as_deref(), Some("https://b.com/new/x?q"));
 }
 
@@ -200,7 +202,7 @@ fn what_nothing_matches_is_envoys_404() {
     let RequestOutcome::Answered(answered) = &said.outcome else {
         panic!("{said:?}");
     };
-    assert_eq!((answered.status, answered.by), (404, Author::Envoy));
+    assert_eq!((answered.status, answered.by), (404, ResponseSource::Envoy));
     assert!(said.route.chosen.is_none());
     assert_eq!(said.route.others.len(), 4);
 }
@@ -211,7 +213,10 @@ fn a_host_without_routes_has_the_page_of_the_gateway() {
     let RequestOutcome::Answered(answered) = &said.outcome else {
         panic!("{said:?}");
     };
-    assert_eq!((answered.status, answered.by), (404, Author::Gateway));
+    assert_eq!(
+        (answered.status, answered.by),
+        (404, ResponseSource::Gateway)
+    );
 }
 
 #[test]

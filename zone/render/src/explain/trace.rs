@@ -6,11 +6,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use torii_mesh::Reach;
+use torii_mesh::UpstreamView;
 use torii_resource::tags::ZONE;
 
 use crate::explain::request::GatewayRequest;
-use crate::reach::cluster::Stop;
+use crate::upstream::cluster::ClusterEndpoint;
 
 /// Explanation of what a gateway does with a request, step by step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ pub struct Explanation {
     /// MeshGateway of the proxy; none: it has no listeners.
     pub gateway: Option<String>,
     /// The request, as routes see it.
-    pub request: SeenRequest,
+    pub request: NormalizedRequest,
     /// The Envoy listener, a port.
     pub listener: TraceStep,
     /// The filter chain, by the server name of TLS.
@@ -39,7 +39,7 @@ pub struct Explanation {
 /// A request as routes see it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct SeenRequest {
+pub struct NormalizedRequest {
     /// `http` or `https`.
     pub scheme: String,
     /// Server name of TLS.
@@ -52,7 +52,7 @@ pub struct SeenRequest {
     pub path: String,
 }
 
-impl SeenRequest {
+impl NormalizedRequest {
     pub(super) fn of(request: &GatewayRequest) -> Self {
         Self {
             scheme: request.scheme().to_owned(),
@@ -116,7 +116,7 @@ pub enum RequestOutcome {
         reason: String,
     },
     /// The gateway answers by itself.
-    Answered(Answered),
+    Answered(LocalReply),
     /// A backend answers.
     Forwarded(Forwarded),
     /// The connection goes to a backend as it is, whatever is said on it: a TCP or TLS listener.
@@ -137,7 +137,7 @@ impl Default for RequestOutcome {
 /// Author of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Author {
+pub enum ResponseSource {
     /// A route says so.
     Route,
     /// The page of a virtual host that has no routes.
@@ -149,11 +149,11 @@ pub enum Author {
 /// An answer of the gateway itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Answered {
+pub struct LocalReply {
     /// Status code.
     pub status: u16,
     /// Author of the answer.
-    pub by: Author,
+    pub by: ResponseSource,
     /// Why.
     pub reason: String,
     /// The Location header.
@@ -162,11 +162,11 @@ pub struct Answered {
     pub response_edits: Vec<EditTrace>,
 }
 
-impl Answered {
+impl LocalReply {
     pub(super) fn by_envoy(status: u16, reason: impl Into<String>) -> Self {
         Self {
             status,
-            by: Author::Envoy,
+            by: ResponseSource::Envoy,
             reason: reason.into(),
             location: None,
             response_edits: Vec::new(),
@@ -259,7 +259,7 @@ pub struct EndpointTrace {
 
 impl EndpointTrace {
     /// Trace of a backend that nobody has told anything of, for proxies that reach this.
-    pub(super) fn of(stop: Stop<'_>, reach: &Reach) -> Self {
+    pub(super) fn of(stop: ClusterEndpoint<'_>, reach: &UpstreamView) -> Self {
         let zone = stop.tags.get(ZONE).filter(|zone| **zone != *reach.zone);
         Self {
             address: stop.address,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_mesh::{GatewayShape, ListenerPolicies};
+use torii_mesh::{GatewayGroupView, ListenerPolicies};
 use torii_proto::envoy::config::common::mutation_rules::v3::HeaderMutation;
 use torii_proto::envoy::config::common::mutation_rules::v3::header_mutation::Action as MutationAction;
 use torii_proto::envoy::config::core::v3::RuntimeFractionalPercent;
@@ -18,15 +18,15 @@ use torii_proto::torii::status::v1::Severity;
 use torii_resource::ResourceKey;
 use torii_resource::tags::Tags;
 
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::gateway::entry::{Forward, HostRewrite, PathRewrite, RouteEntry};
 use crate::gateway::filter::Mirror;
-use crate::gateway::governed::{self, Effects, Governed};
-use crate::gateway::{criteria, tags};
-use crate::reach::backend::{self, Way};
-use crate::reach::behind::Nobody;
-use crate::reach::cluster::UNRESOLVED;
-use crate::reach::name;
-use crate::report::{PartPlace, Report};
+use crate::gateway::policies::{self, PolicyTarget, RoutePolicies};
+use crate::gateway::{route_match, tags};
+use crate::upstream::backend::{self, UpstreamKind};
+use crate::upstream::cluster::UNRESOLVED;
+use crate::upstream::name;
+use crate::upstream::resolve::NoEndpointsReason;
 use crate::wire;
 
 /// The host that a route is written for: merged tags of its listener, and the policies whose sources match them.
@@ -42,7 +42,7 @@ pub(crate) struct RouteHost<'a> {
 
 /// Forwarding of an entry, as it is written.
 #[derive(Debug)]
-pub(crate) struct WrittenForward {
+pub(crate) struct EncodedRouteAction {
     pub(crate) action: RouteAction,
     /// By cluster, with its weight and whether it is outside of the mesh.
     pub(crate) shares: BTreeMap<Arc<str>, (u32, bool)>,
@@ -50,28 +50,28 @@ pub(crate) struct WrittenForward {
 
 /// Context for writing the routes of one route configuration, and the destinations that it comes across.
 #[derive(Debug)]
-pub(crate) struct Forwarding<'a> {
-    shape: &'a GatewayShape,
+pub(crate) struct RouteContext<'a> {
+    shape: &'a GatewayGroupView,
     /// Effects of policies on the rule that was written last, with its position.
-    effects: Option<(usize, Effects)>,
+    effects: Option<(usize, RoutePolicies)>,
     /// Every destination of what was written, in order, some more than once; whoever writes takes them.
-    pub(crate) uses: Vec<Use<'a>>,
+    pub(crate) uses: Vec<ClusterRef<'a>>,
     /// Policies that cannot be served on what was written, and why.
     pub(crate) faults: Vec<(ResourceKey, String)>,
 }
 
 /// A destination that a written route sends to, and where the route names it.
 #[derive(Debug)]
-pub(crate) struct Use<'a> {
+pub(crate) struct ClusterRef<'a> {
     /// The cluster that the written route names.
     pub(crate) cluster: Arc<str>,
     pub(crate) destination: &'a Tags,
-    pub(crate) spot: Spot,
+    pub(crate) spot: ClusterRefSite,
 }
 
 /// Place in a route where a destination is named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Spot {
+pub(crate) enum ClusterRefSite {
     /// Rule and backend.
     Backend(usize, usize),
     /// Rule and filter.
@@ -80,14 +80,14 @@ pub(crate) enum Spot {
     Tcp(usize, usize),
 }
 
-impl Spot {
+impl ClusterRefSite {
     /// Reports that nobody serves this destination; `place` is the route configuration and the route.
     pub(crate) fn note(
         self,
-        place: PartPlace<'_>,
+        place: DiagnosticLocation<'_>,
         service: &str,
-        nobody: Nobody,
-        report: &mut Report,
+        nobody: NoEndpointsReason,
+        report: &mut RenderDiagnostics,
     ) {
         let field = match self {
             Self::Backend(rule, n) => {
@@ -114,9 +114,9 @@ impl Spot {
     }
 }
 
-impl<'a> Forwarding<'a> {
+impl<'a> RouteContext<'a> {
     /// For the routes of a listener.
-    pub(crate) fn new(shape: &'a GatewayShape) -> Self {
+    pub(crate) fn new(shape: &'a GatewayGroupView) -> Self {
         Self {
             shape,
             effects: None,
@@ -126,10 +126,10 @@ impl<'a> Forwarding<'a> {
     }
 
     /// The backends of a rule, as policies look at them.
-    pub(crate) fn governed(&self, forward: &Forward<'a>) -> Vec<Governed<'a>> {
+    pub(crate) fn governed(&self, forward: &Forward<'a>) -> Vec<PolicyTarget<'a>> {
         let backends = forward.backends.iter().filter_map(|one| one.destination);
         backends
-            .map(|destination| Governed {
+            .map(|destination| PolicyTarget {
                 destination,
                 protocol: backend::facts(&self.shape.reach, destination).protocol,
             })
@@ -142,13 +142,13 @@ impl<'a> Forwarding<'a> {
         entry: &RouteEntry<'a>,
         forward: &Forward<'a>,
         scene: RouteHost<'_>,
-    ) -> &Effects {
+    ) -> &RoutePolicies {
         let rule = entry.origin.rule;
         let known = self.effects.take().filter(|(known, _)| *known == rule);
         let (_, effects) = self.effects.insert(match known {
             Some(known) => known,
             None => {
-                let effects = governed::route(scene.policies, &self.governed(forward));
+                let effects = policies::route(scene.policies, &self.governed(forward));
                 self.faults.extend(effects.faults.iter().cloned());
                 (rule, effects)
             }
@@ -162,7 +162,7 @@ impl<'a> Forwarding<'a> {
         entry: &RouteEntry<'a>,
         forward: &Forward<'a>,
         scene: RouteHost<'_>,
-    ) -> WrittenForward {
+    ) -> EncodedRouteAction {
         let rule = entry.origin.rule;
         // Two backends that are one cluster have one weight, the sum (choices §1).
         let mut shares: BTreeMap<Arc<str>, (u32, bool)> = BTreeMap::new();
@@ -171,8 +171,9 @@ impl<'a> Forwarding<'a> {
                 None => (Arc::from(UNRESOLVED), false),
                 Some(destination) => {
                     let way = backend::facts(&self.shape.reach, destination).way;
-                    let cluster = self.cluster(destination, scene.tags, Spot::Backend(rule, n));
-                    (cluster, way == Way::External)
+                    let cluster =
+                        self.cluster(destination, scene.tags, ClusterRefSite::Backend(rule, n));
+                    (cluster, way == UpstreamKind::External)
                 }
             };
             let (weight, _) = shares.entry(cluster).or_insert((0, outside));
@@ -210,7 +211,7 @@ impl<'a> Forwarding<'a> {
             let cluster = self.cluster(
                 mirror.destination,
                 scene.tags,
-                Spot::Mirror(rule, mirror.index),
+                ClusterRefSite::Mirror(rule, mirror.index),
             );
             action.request_mirror_policies.push(RequestMirrorPolicy {
                 cluster: cluster.to_string(),
@@ -224,11 +225,11 @@ impl<'a> Forwarding<'a> {
                 ..RequestMirrorPolicy::default()
             });
         }
-        WrittenForward { action, shares }
+        EncodedRouteAction { action, shares }
     }
 
     /// Takes the header with the gateway's tags away from what leaves the mesh.
-    pub(crate) fn hide_tags(&self, forwarded: &WrittenForward, route: &mut Route) {
+    pub(crate) fn hide_tags(&self, forwarded: &EncodedRouteAction, route: &mut Route) {
         let outside = forwarded.shares.iter().filter(|(_, share)| share.1);
         let outside: Vec<&str> = outside.map(|(cluster, _)| &**cluster).collect();
         if outside.is_empty() {
@@ -247,11 +248,11 @@ impl<'a> Forwarding<'a> {
     /// inside is, also where the request itself `leaves` the mesh.
     fn mirrored_tags(&self, mirror: &Mirror<'_>, leaves: bool) -> Vec<HeaderMutation> {
         let change = match backend::facts(&self.shape.reach, mirror.destination).way {
-            Way::External => MutationAction::Remove(tags::HEADER.to_owned()),
-            Way::Mesh | Way::Egress if leaves => {
+            UpstreamKind::External => MutationAction::Remove(tags::HEADER.to_owned()),
+            UpstreamKind::Mesh | UpstreamKind::Egress if leaves => {
                 MutationAction::Append(tags::header(&self.shape.tags))
             }
-            Way::Mesh | Way::Egress => return Vec::new(),
+            UpstreamKind::Mesh | UpstreamKind::Egress => return Vec::new(),
         };
         vec![HeaderMutation {
             action: Some(change),
@@ -259,13 +260,13 @@ impl<'a> Forwarding<'a> {
     }
 
     /// Name of the cluster of a destination; its use is noted.
-    fn cluster(&mut self, destination: &'a Tags, host: &Tags, spot: Spot) -> Arc<str> {
+    fn cluster(&mut self, destination: &'a Tags, host: &Tags, spot: ClusterRefSite) -> Arc<str> {
         let service = match name::service(destination) {
             Some(service) if service != UNRESOLVED => service,
             _ => return Arc::from(UNRESOLVED),
         };
         let cluster: Arc<str> = Arc::from(name::cluster(service, destination, host));
-        self.uses.push(Use {
+        self.uses.push(ClusterRef {
             cluster: cluster.clone(),
             destination,
             spot,
@@ -302,7 +303,7 @@ pub(crate) fn rewrite(rewrite: Option<&PathRewrite>, action: &mut RouteAction) {
 /// Replaces the path and keeps the query. A backslash would be a reference to a group.
 pub(crate) fn whole_path(path: &str) -> RegexMatchAndSubstitute {
     RegexMatchAndSubstitute {
-        pattern: Some(criteria::regex(".*")),
+        pattern: Some(route_match::regex(".*")),
         substitution: path.replace('\\', "\\\\"),
     }
 }

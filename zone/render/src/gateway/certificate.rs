@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use torii_mesh::{AbsentSecrets, GatewayShape, SecretData};
+use torii_mesh::{GatewayGroupView, MissingSecretPolicy, SecretData};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 
-use crate::last_good;
-use crate::part::Part;
+use crate::last_known_good;
+use crate::resource::XdsResource;
 use crate::tls::secret;
 use crate::tls::{CertificateSource, SecretName, ServerCertificate};
 
@@ -19,7 +19,7 @@ use crate::tls::{CertificateSource, SecretName, ServerCertificate};
 #[derive(Clone, Debug)]
 pub(crate) struct Certificate {
     pub(crate) name: SecretName,
-    pub(crate) part: Arc<Part>,
+    pub(crate) part: Arc<XdsResource>,
     /// The hosts that it is for.
     pub(crate) hosts: Arc<[String]>,
 }
@@ -62,7 +62,7 @@ impl CertificateCache {
     /// data source at its place when what is inline was good.
     pub(crate) fn find(
         &mut self,
-        shape: &GatewayShape,
+        shape: &GatewayGroupView,
         (group, hostname): (&str, &str),
         (position, source, former): (usize, &DataSource, Option<&DataSource>),
     ) -> CheckedCertificate {
@@ -70,7 +70,7 @@ impl CertificateCache {
         match &source.r#type {
             Some(Type::Secret(name)) => match shape.reach.secrets.get(name.as_str()) {
                 Some(data) => self.secret(name, data),
-                None if shape.reach.absent == AbsentSecrets::Placeholder => {
+                None if shape.reach.absent == MissingSecretPolicy::Placeholder => {
                     (Some(placeholder(name)), None)
                 }
                 None => fault(format!(
@@ -80,7 +80,7 @@ impl CertificateCache {
             },
             Some(Type::Inline(_) | Type::InlineString(_)) => {
                 let versions = [Some(source), former];
-                last_good::of_versions(versions.into_iter().flatten(), |source| {
+                last_known_good::of_versions(versions.into_iter().flatten(), |source| {
                     let is_former = former.is_some_and(|former| std::ptr::eq(former, source));
                     let origin = Origin::Inline(group.to_owned(), position, is_former);
                     self.inline(origin, hostname, source)
@@ -111,7 +111,7 @@ impl CertificateCache {
     }
 
     fn secret(&mut self, name: &str, data: &SecretData) -> CheckedCertificate {
-        last_good::read(data, |text| {
+        last_known_good::read(data, |text| {
             let origin = Origin::Secret(name.to_owned(), text != data.bytes());
             self.read(origin, text, CertificateSource::Secret(name))
         })

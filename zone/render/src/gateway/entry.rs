@@ -15,9 +15,9 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::{Match, R
 use torii_resource::http_match;
 use torii_resource::tags::Tags;
 
-use crate::gateway::filter::{self, Edits, FieldFault, Filters, Mirror};
-use crate::reach::name;
-use crate::report::{PartPlace, Report};
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
+use crate::gateway::filter::{self, FieldError, Filters, HeaderMutations, Mirror};
+use crate::upstream::name;
 
 /// Paths that an entry matches.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,8 +58,8 @@ pub(crate) struct RouteEntry<'a> {
 /// Facts that all entries of one rule have in common.
 #[derive(Debug)]
 pub(crate) struct EntryRule<'a> {
-    pub(crate) request: Edits,
-    pub(crate) response: Edits,
+    pub(crate) request: HeaderMutations,
+    pub(crate) response: HeaderMutations,
     pub(crate) action: RuleAction<'a>,
 }
 
@@ -99,8 +99,8 @@ pub(crate) struct Redirect<'a> {
 
 /// Whether all of a route can be served as it is written.
 pub(crate) fn is_sound(route: &IndexedRoute) -> bool {
-    let mut report = Report::default();
-    let place = PartPlace {
+    let mut report = RenderDiagnostics::default();
+    let place = DiagnosticLocation {
         part: "",
         resource: &route.key,
     };
@@ -111,8 +111,8 @@ pub(crate) fn is_sound(route: &IndexedRoute) -> bool {
 /// The entries of the version of a route that is served, and what is wrong with the newest.
 pub(crate) fn served<'a>(
     route: &'a IndexedRoute,
-    place: PartPlace<'_>,
-    report: &mut Report,
+    place: DiagnosticLocation<'_>,
+    report: &mut RenderDiagnostics,
 ) -> Vec<RouteEntry<'a>> {
     let newest = entries(route, place, report);
     let Some(served) = &route.stand_in else {
@@ -120,14 +120,14 @@ pub(crate) fn served<'a>(
     };
     let reason = "the version before it is still served";
     report.error(place, "conf.http", reason);
-    entries(served, place, &mut Report::default())
+    entries(served, place, &mut RenderDiagnostics::default())
 }
 
 /// All entries of one version of an HTTP route, in order of rule and match. What is at fault is reported and left out.
 fn entries<'a>(
     route: &'a IndexedRoute,
-    place: PartPlace<'_>,
-    report: &mut Report,
+    place: DiagnosticLocation<'_>,
+    report: &mut RenderDiagnostics,
 ) -> Vec<RouteEntry<'a>> {
     let mut entries = Vec::new();
     let rules = route.http().map_or(&[][..], |http| &http.rules);
@@ -173,7 +173,7 @@ impl<'a> EntryRule<'a> {
     /// The rule and its path rewrite; none when it cannot be served at all.
     fn read(
         spec: &'a RuleSpec,
-        faults: &mut Vec<FieldFault>,
+        faults: &mut Vec<FieldError>,
     ) -> Option<(Self, Option<&'a RewriteSpec>)> {
         let filters = Filters::read(&spec.filters, faults);
         let rewrite = match (filters.redirect, filters.rewrite) {
@@ -222,7 +222,7 @@ impl<'a> EntryRule<'a> {
 fn read_redirect<'a>(
     i: usize,
     spec: &'a RedirectSpec,
-    faults: &mut Vec<FieldFault>,
+    faults: &mut Vec<FieldError>,
 ) -> Option<Redirect<'a>> {
     if spec.port > 65_535 {
         let reason = "port must be in the range [1, 65535]";
@@ -250,7 +250,7 @@ fn read_redirect<'a>(
     Some(Redirect { spec, code })
 }
 
-fn read_host(filters: &Filters<'_>, faults: &mut Vec<FieldFault>) -> HostRewrite {
+fn read_host(filters: &Filters<'_>, faults: &mut Vec<FieldError>) -> HostRewrite {
     let to_backend = filters
         .rewrite
         .is_some_and(|rewrite| rewrite.host_to_backend_hostname);
@@ -268,7 +268,7 @@ fn read_host(filters: &Filters<'_>, faults: &mut Vec<FieldFault>) -> HostRewrite
 
 /// The backends with their weights: absent everywhere = 1 each (choices §1). A backend without a service is a fault
 /// that costs its own share only.
-fn read_backends<'a>(spec: &'a RuleSpec, faults: &mut Vec<FieldFault>) -> Option<Vec<Backend<'a>>> {
+fn read_backends<'a>(spec: &'a RuleSpec, faults: &mut Vec<FieldError>) -> Option<Vec<Backend<'a>>> {
     let total: u64 = spec
         .backends
         .iter()
@@ -298,7 +298,7 @@ fn read_backends<'a>(spec: &'a RuleSpec, faults: &mut Vec<FieldFault>) -> Option
 }
 
 /// Checks a match for what Envoy would refuse; regular expressions were checked when the route was decoded.
-fn check(criteria: &Match) -> Result<(), FieldFault> {
+fn check(criteria: &Match) -> Result<(), FieldError> {
     let fault = |field: String, reason: &str| Err((field, reason.to_owned()));
     if let Some(path) = &criteria.path {
         match PathType::try_from(path.r#match) {

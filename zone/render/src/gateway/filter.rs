@@ -11,14 +11,14 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::{
 };
 use torii_resource::tags::Tags;
 
-use crate::reach::{format, name};
-use crate::share;
+use crate::fractional_percent;
+use crate::upstream::{format, name};
 
 /// Longest header name or value that Envoy takes, in bytes (`HeaderValue` in its base.proto).
 const HEADER_MAX: usize = 16_384;
 
 /// A fault: field below the rule, and reason.
-pub(crate) type FieldFault = (String, String);
+pub(crate) type FieldError = (String, String);
 
 /// A header to set or add; the value is ready to be a format string.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,13 +30,13 @@ pub(crate) struct HeaderEdit {
 
 /// Edits of the headers of a request or a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Edits {
+pub(crate) struct HeaderMutations {
     set: Vec<HeaderEdit>,
     add: Vec<HeaderEdit>,
     pub(crate) remove: Vec<String>,
 }
 
-impl Edits {
+impl HeaderMutations {
     /// All sets, then all adds.
     pub(crate) fn values(&self) -> impl Iterator<Item = &HeaderEdit> {
         self.set.iter().chain(&self.add)
@@ -55,8 +55,8 @@ pub(crate) struct Mirror<'a> {
 /// All filters of a rule.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Filters<'a> {
-    pub(crate) request: Edits,
-    pub(crate) response: Edits,
+    pub(crate) request: HeaderMutations,
+    pub(crate) response: HeaderMutations,
     /// The `Host` that a request header filter sets.
     pub(crate) host: Option<String>,
     pub(crate) mirror: Option<Mirror<'a>>,
@@ -66,7 +66,7 @@ pub(crate) struct Filters<'a> {
 
 impl<'a> Filters<'a> {
     /// Reads the filters of a rule; what is wrong goes to `faults`.
-    pub(crate) fn read(filters: &'a [Filter], faults: &mut Vec<FieldFault>) -> Self {
+    pub(crate) fn read(filters: &'a [Filter], faults: &mut Vec<FieldError>) -> Self {
         let mut read = Self::default();
         for (i, filter) in filters.iter().enumerate() {
             match &filter.filter {
@@ -97,9 +97,9 @@ impl<'a> Filters<'a> {
 fn edits(
     spec: &HeaderFilter,
     path: &str,
-    into: &mut Edits,
+    into: &mut HeaderMutations,
     mut host: Option<&mut Option<String>>,
-    faults: &mut Vec<FieldFault>,
+    faults: &mut Vec<FieldError>,
 ) {
     for (list, action) in [
         (&spec.set, HeaderAppendAction::OverwriteIfExistsOrAdd),
@@ -153,7 +153,7 @@ fn edits(
 fn read_mirror<'a>(
     i: usize,
     mirror: &'a MirrorSpec,
-    faults: &mut Vec<FieldFault>,
+    faults: &mut Vec<FieldError>,
 ) -> Option<Mirror<'a>> {
     let destination = mirror.backend.as_ref().map(|backend| &backend.destination);
     let Some(destination) = destination.filter(|destination| name::service(destination).is_some())
@@ -168,7 +168,7 @@ fn read_mirror<'a>(
     Some(Mirror {
         destination,
         index: i,
-        share: share::of(mirror.percentage.unwrap_or_default())?,
+        share: fractional_percent::of(mirror.percentage.unwrap_or_default())?,
     })
 }
 

@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use torii_mesh::{Gateway, GatewayShape, ListenerView};
+use torii_mesh::{Gateway, GatewayGroupView, ListenerView};
 use torii_proto::kuma::mesh::v1alpha1::certificate_authority_backend::Mode as CaMode;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
 
-use crate::reach::name;
-use crate::report::{PartPlace, Report};
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
+use crate::upstream::name;
 
 /// All served listeners of one port.
 #[derive(Debug)]
@@ -53,7 +53,10 @@ impl ListenerPort<'_> {
 }
 
 /// The ports of the gateway in ascending order. Listeners that cannot be served are reported and left out.
-pub(crate) fn ports<'a>(shape: &'a GatewayShape, report: &mut Report) -> Vec<ListenerPort<'a>> {
+pub(crate) fn ports<'a>(
+    shape: &'a GatewayGroupView,
+    report: &mut RenderDiagnostics,
+) -> Vec<ListenerPort<'a>> {
     let Some(gateway) = &shape.gateway else {
         return Vec::new();
     };
@@ -76,11 +79,11 @@ fn by_server_name(protocol: Protocol) -> bool {
 }
 
 fn port<'a>(
-    shape: &GatewayShape,
+    shape: &GatewayGroupView,
     gateway: &Gateway,
     number: u32,
     all: &[&'a ListenerView],
-    report: &mut Report,
+    report: &mut RenderDiagnostics,
 ) -> Option<ListenerPort<'a>> {
     let first = all.first()?;
     let protocol = first.spec.protocol();
@@ -102,7 +105,7 @@ fn port<'a>(
                 listeners.push((hostname, *listener));
             }
             Err((field, reason)) => {
-                let place = PartPlace {
+                let place = DiagnosticLocation {
                     part: &name,
                     resource: &gateway.key,
                 };
@@ -157,7 +160,7 @@ fn groups<'a>(
 fn check(
     listener: &ListenerView,
     first: &ListenerView,
-    shape: &GatewayShape,
+    shape: &GatewayGroupView,
 ) -> Result<String, (&'static str, String)> {
     let spec = &listener.spec;
     let fault = |field, reason: &str| Err((field, reason.to_owned()));
@@ -219,11 +222,11 @@ fn check(
 /// Other control planes let their proxies send plain text to a mesh that takes it, and no listener for all meshes does
 /// (mesh-traffic §1.9).
 fn note_plain_text(
-    shape: &GatewayShape,
+    shape: &GatewayGroupView,
     gateway: &Gateway,
     listener: &ListenerView,
     part: &str,
-    report: &mut Report,
+    report: &mut RenderDiagnostics,
 ) {
     let mesh = &shape.reach.mesh;
     let permissive = mesh
@@ -232,7 +235,7 @@ fn note_plain_text(
     if !listener.spec.cross_mesh || !permissive {
         return;
     }
-    let place = PartPlace {
+    let place = DiagnosticLocation {
         part,
         resource: &gateway.key,
     };
@@ -244,7 +247,7 @@ fn note_plain_text(
     report.note(place, field, reason);
 }
 
-fn check_cross_mesh(shape: &GatewayShape) -> Result<(), (&'static str, String)> {
+fn check_cross_mesh(shape: &GatewayGroupView) -> Result<(), (&'static str, String)> {
     let mesh = &shape.reach.mesh.name;
     if shape.reach.mesh.mtls().is_none() {
         let reason = format!(

@@ -13,15 +13,15 @@ use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::kuma::mesh::v1alpha1::{LoggingBackend, TracingBackend};
 use torii_resource::{ResourceKey, kinds};
 
-use crate::gateway::chain::{self, Clients, Surroundings};
-use crate::gateway::governed::Connections;
-use crate::part::Part;
-use crate::policy::{access_log, trace};
-use crate::reach::cluster::BUFFER_LIMIT;
-use crate::reach::name;
-use crate::report::{PartPlace, Report};
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
+use crate::gateway::filter_chain::{self, ChainContext, DownstreamKind};
+use crate::gateway::policies::TcpPolicies;
+use crate::policy::{access_log, tracing};
+use crate::resource::XdsResource;
 use crate::tls::inspector::tls_inspector;
 use crate::tls::{SecretName, context};
+use crate::upstream::cluster::BUFFER_LIMIT;
+use crate::upstream::name;
 use crate::wire;
 
 /// All listeners of a class.
@@ -92,7 +92,7 @@ pub(crate) enum ChainTarget {
 pub(crate) struct TcpTarget {
     /// In order of name; at least one, no weight is zero.
     pub(crate) weights: Vec<(Arc<str>, u32)>,
-    pub(crate) connections: Connections,
+    pub(crate) connections: TcpPolicies,
 }
 
 /// Facts of one proxy that are in its listeners.
@@ -135,9 +135,13 @@ impl GatewayPlan {
 
     /// The listeners of a proxy. One that cannot be listened on is reported and left out; logs that cannot be
     /// written are reported, and the listeners are without.
-    pub(crate) fn listeners(&self, owner: ListenerOwner<'_>, report: &mut Report) -> Vec<Part> {
+    pub(crate) fn listeners(
+        &self,
+        owner: ListenerOwner<'_>,
+        report: &mut RenderDiagnostics,
+    ) -> Vec<XdsResource> {
         let mesh = ResourceKey::of::<kinds::Mesh>("", &self.mesh);
-        let place = PartPlace {
+        let place = DiagnosticLocation {
             part: "all listeners",
             resource: &mesh,
         };
@@ -156,7 +160,7 @@ impl GatewayPlan {
             && around.trace.is_none()
         {
             let field = format!("tracing.backends[{}]", backend.name);
-            report.error(place, field, trace::led_back());
+            report.error(place, field, tracing::led_back());
         }
         let ports = self.ports.iter();
         ports
@@ -165,18 +169,18 @@ impl GatewayPlan {
     }
 
     /// Surroundings of the filters of a proxy. Backends that would be the proxy itself are left out.
-    fn around<'a>(&'a self, owner: ListenerOwner<'a>) -> Surroundings<'a> {
+    fn around<'a>(&'a self, owner: ListenerOwner<'a>) -> ChainContext<'a> {
         let home = owner.proxy.home(self.ports.iter().map(|port| port.number));
         let log = self.log.as_deref();
         let trace = self.trace.as_deref();
-        Surroundings {
+        ChainContext {
             mesh: &self.mesh,
             service: &self.service,
             address: &owner.proxy.address,
             log: log.filter(|backend| !access_log::leads_back(backend, &home)),
             log_pipe: owner.log_pipe,
             has_v6: owner.addresses().any(|address| address.is_ipv6()),
-            trace: trace.filter(|backend| !trace::leads_back(backend, &home)),
+            trace: trace.filter(|backend| !tracing::leads_back(backend, &home)),
         }
     }
 
@@ -184,12 +188,12 @@ impl GatewayPlan {
         &self,
         port: &PortPlan,
         owner: ListenerOwner<'_>,
-        report: &mut Report,
-    ) -> Option<Part> {
+        report: &mut RenderDiagnostics,
+    ) -> Option<XdsResource> {
         let proxy = owner.proxy;
         if let Err(error) = proxy.address.parse::<IpAddr>() {
             let dataplane = ResourceKey::of::<kinds::Dataplane>(&proxy.id.mesh, &proxy.id.name);
-            let place = PartPlace {
+            let place = DiagnosticLocation {
                 part: &port.name,
                 resource: &dataplane,
             };
@@ -216,7 +220,7 @@ impl GatewayPlan {
                 .collect(),
             ..Listener::default()
         };
-        let mut part = Part::new(port.name.clone(), &listener);
+        let mut part = XdsResource::new(port.name.clone(), &listener);
         part = part.with_routes(port.chains.iter().filter_map(|chain| match &chain.target {
             ChainTarget::Routes(name) => Some(Arc::from(name.as_str())),
             ChainTarget::Clusters(_) => None,
@@ -225,7 +229,7 @@ impl GatewayPlan {
         Some(part.with_secrets(port.chains.iter().flat_map(|chain| self.secrets(chain))))
     }
 
-    fn chain(&self, chain: &Chain, around: Surroundings<'_>) -> FilterChain {
+    fn chain(&self, chain: &Chain, around: ChainContext<'_>) -> FilterChain {
         let server_names: Vec<String> = Some(&chain.hostname)
             .filter(|hostname| *hostname != name::ANY_HOST)
             .cloned()
@@ -256,13 +260,13 @@ impl GatewayPlan {
         let filter = match &chain.target {
             ChainTarget::Routes(routes) => {
                 let clients = if chain.transport == ChainTransport::CrossMesh {
-                    Clients::Envoys
+                    DownstreamKind::Envoys
                 } else {
-                    Clients::Any
+                    DownstreamKind::Any
                 };
-                chain::http(routes, &chain.hostname, clients, around)
+                filter_chain::http(routes, &chain.hostname, clients, around)
             }
-            ChainTarget::Clusters(target) => chain::tcp(target, around),
+            ChainTarget::Clusters(target) => filter_chain::tcp(target, around),
         };
         FilterChain {
             filter_chain_match: matching,
@@ -285,7 +289,7 @@ impl GatewayPlan {
             (ChainTarget::Routes(_), Some(backend)) => {
                 vec![Arc::from(format!(
                     "{}{}",
-                    trace::CLUSTER_PREFIX,
+                    tracing::CLUSTER_PREFIX,
                     backend.name
                 ))]
             }

@@ -14,7 +14,7 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::R
 use crate::gateway::action::whole_path;
 use crate::gateway::entry::{PathMatch, PathRewrite, Redirect, RouteEntry, RuleAction};
 use crate::gateway::route;
-use crate::reach::format;
+use crate::upstream::format;
 
 /// The client's host without its port, and its port with the colon: expressions of Envoy's (CEL).
 const HOST: &str = r"%CEL(re.extract(request.host, '^(.*?)(:[0-9]*)?$', '\\1'))%";

@@ -17,10 +17,10 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{BoolValue, Struct, UInt64Value, Value};
 use torii_resource::tags::Tags;
 
-use crate::gateway::action::{self, Forwarding, RouteHost};
+use crate::gateway::action::{self, RouteContext, RouteHost};
 use crate::gateway::entry::{RouteEntry, RuleAction};
-use crate::gateway::filter::Edits;
-use crate::gateway::{criteria, redirect, tags};
+use crate::gateway::filter::HeaderMutations;
+use crate::gateway::{redirect, route_match, tags};
 use crate::policy::{rate_limit, retry};
 use crate::wire;
 
@@ -81,7 +81,7 @@ pub(crate) fn host_head(hostname: &str, secure: bool, retry: Option<&RetryPolicy
 pub(crate) fn write<'a>(
     entry: &RouteEntry<'a>,
     scene: RouteHost<'_>,
-    forwarding: &mut Forwarding<'a>,
+    forwarding: &mut RouteContext<'a>,
     virtual_host: &mut Vec<u8>,
 ) {
     let mut route = route(entry, scene, forwarding);
@@ -97,8 +97,8 @@ pub(crate) fn write<'a>(
         filters = wire::map(TYPED_PER_FILTER_CONFIG, own);
         route.metadata = effects.limited_by.as_deref().map(limited_by);
     }
-    for (path, rewrite) in criteria::paths(entry) {
-        route.r#match = Some(criteria::route_match(entry, path));
+    for (path, rewrite) in route_match::paths(entry) {
+        route.r#match = Some(route_match::route_match(entry, path));
         match &mut route.action {
             Some(EnvoyAction::Route(action)) => action::rewrite(rewrite.as_ref(), action),
             Some(EnvoyAction::Redirect(action)) => redirect::rewrite(rewrite.as_ref(), action),
@@ -161,7 +161,7 @@ fn write_answer(status: u32, body: Option<DataSource>, virtual_host: &mut Vec<u8
 fn route<'a>(
     entry: &RouteEntry<'a>,
     scene: RouteHost<'_>,
-    forwarding: &mut Forwarding<'a>,
+    forwarding: &mut RouteContext<'a>,
 ) -> Route {
     let mut route = Route {
         request_headers_to_add: edits(&entry.rule.request),
@@ -186,7 +186,7 @@ fn route<'a>(
     route
 }
 
-fn edits(edits: &Edits) -> Vec<HeaderValueOption> {
+fn edits(edits: &HeaderMutations) -> Vec<HeaderValueOption> {
     let values = edits
         .values()
         .map(|edit| header(&edit.name, &edit.value, edit.action));

@@ -10,7 +10,7 @@ use prost::Message as _;
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::service::runtime::v3::Runtime;
 
-use crate::part::Part;
+use crate::resource::XdsResource;
 use crate::wire;
 
 const NAME: &str = "gateway.listeners";
@@ -18,7 +18,7 @@ const NAME: &str = "gateway.listeners";
 const LAYER: u32 = 2;
 
 /// The limits of these listeners, in one layer.
-pub(crate) fn part(limits: &[(String, u32)]) -> Part {
+pub(crate) fn part(limits: &[(String, u32)]) -> XdsResource {
     let limits: BTreeMap<String, u32> = limits
         .iter()
         .map(|(listener, limit)| {
@@ -36,5 +36,5 @@ pub(crate) fn part(limits: &[(String, u32)]) -> Part {
     }
     .encode_to_vec();
     wire::append(&mut body, LAYER, &wire::structure(&layer));
-    Part::from_body(NAME, Bytes::from(body))
+    XdsResource::from_body(NAME, Bytes::from(body))
 }

@@ -10,7 +10,7 @@ use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendActio
 use torii_resource::tags::Tags;
 
 use crate::gateway::route;
-use crate::reach::format;
+use crate::upstream::format;
 
 /// Name of the header.
 pub(crate) const HEADER: &str = "x-kuma-tags";

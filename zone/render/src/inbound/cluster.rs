@@ -20,9 +20,9 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
 };
 
 use crate::inbound::model::{ServedInbound, Workload};
-use crate::part::Part;
 use crate::policy::circuit_breaker;
-use crate::reach::name;
+use crate::resource::XdsResource;
+use crate::upstream::name;
 use crate::{http, wire};
 
 /// Built in: no policy changes them (policies §7.2).
@@ -35,7 +35,7 @@ const PASS_V4: &str = "127.0.0.6";
 const PASS_V6: &str = "::6";
 
 /// The Envoy cluster.
-pub(crate) fn part(inbound: &ServedInbound<'_>) -> Part {
+pub(crate) fn part(inbound: &ServedInbound<'_>) -> XdsResource {
     let workload = inbound.workload;
     let ip = workload.address.parse::<IpAddr>();
     let discovery = if ip.is_ok() {
@@ -66,7 +66,7 @@ pub(crate) fn part(inbound: &ServedInbound<'_>) -> Part {
             wire::any(&options),
         );
     }
-    Part::new(inbound.cluster.clone(), &cluster)
+    XdsResource::new(inbound.cluster.clone(), &cluster)
 }
 
 fn assignment(cluster: &str, workload: Workload<'_>) -> ClusterLoadAssignment {

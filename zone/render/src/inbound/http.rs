@@ -26,7 +26,7 @@ use crate::inbound::model::ServedInbound;
 use crate::inbound::rules::Rules;
 use crate::inbound::source;
 use crate::policy::{fault_injection, rate_limit};
-use crate::reach::name;
+use crate::upstream::name;
 use crate::wire;
 
 /// Built in (policies §7.2).

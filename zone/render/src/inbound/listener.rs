@@ -20,11 +20,11 @@ use torii_resource::policy::Policy;
 use crate::inbound::cluster::IDLE_TIMEOUT_MILLIS;
 use crate::inbound::model::{Security, ServedInbound};
 use crate::inbound::rules::Rules;
-use crate::inbound::{http, permission};
-use crate::part::Part;
-use crate::reach::name;
+use crate::inbound::{http, rbac};
+use crate::resource::XdsResource;
 use crate::tls::context;
 use crate::tls::inspector::tls_inspector;
+use crate::upstream::name;
 use crate::wire;
 
 /// Silence after which a connection counts as plain text: one lost packet of a proxy's hello is no silence.
@@ -44,7 +44,11 @@ pub(crate) struct InboundSecurity<'a> {
 }
 
 /// The Envoy listener.
-pub(crate) fn part(inbound: &ServedInbound<'_>, guard: InboundSecurity<'_>, rules: &Rules) -> Part {
+pub(crate) fn part(
+    inbound: &ServedInbound<'_>,
+    guard: InboundSecurity<'_>,
+    rules: &Rules,
+) -> XdsResource {
     let (chains, secrets) = chains(inbound, guard, rules);
     let inspectors = match guard.security {
         Security::Permissive => vec![tls_inspector()],
@@ -76,7 +80,7 @@ pub(crate) fn part(inbound: &ServedInbound<'_>, guard: InboundSecurity<'_>, rule
     let mut body = listener.encode_to_vec();
     wire::append(&mut body, METADATA, &metadata);
     let collector = rules.traced.iter().map(|traced| traced.collector.clone());
-    Part::from_body(inbound.listener.clone(), Bytes::from(body))
+    XdsResource::from_body(inbound.listener.clone(), Bytes::from(body))
         .with_clusters(collector.chain([Arc::from(inbound.cluster.as_str())]))
         .with_secrets(secrets)
 }
@@ -96,7 +100,7 @@ fn chains(
         return (vec![open(None)], Vec::new());
     }
     let tls = context::downstream_mesh(guard.mesh);
-    let permitted = permission::filter(guard.mesh, &inbound.listener, guard.permission);
+    let permitted = rbac::filter(guard.mesh, &inbound.listener, guard.permission);
     let closed = |matched| FilterChain {
         filter_chain_match: matched,
         filters: vec![permitted, filter.clone()],

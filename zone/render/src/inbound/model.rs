@@ -13,7 +13,7 @@ use torii_resource::ResourceKey;
 use torii_resource::kinds::Dataplane;
 use torii_resource::tags::{PROTOCOL, SERVICE, Tags};
 
-use crate::report::{PartPlace, Report};
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 
 /// Security of connections, and how they are told apart (mesh-traffic §1.9).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ pub(crate) fn has_listener(spec: &Spec) -> bool {
 pub(crate) fn inbounds<'a>(
     networking: &'a Networking,
     dataplane: &ResourceKey,
-    report: &mut Report,
+    report: &mut RenderDiagnostics,
 ) -> Vec<ServedInbound<'a>> {
     let transparent = networking
         .transparent_proxying
@@ -100,7 +100,7 @@ pub(crate) fn inbounds<'a>(
             let (workload, _) = first?;
             (workload != inbound.workload).then(|| ("port", reason.to_owned()))
         });
-        let place = PartPlace {
+        let place = DiagnosticLocation {
             part: &inbound.listener,
             resource: dataplane,
         };

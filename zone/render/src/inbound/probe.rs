@@ -14,9 +14,9 @@ use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::{
 };
 use torii_resource::{ResourceKey, kinds};
 
+use crate::diagnostics::RenderDiagnostics;
 use crate::inbound::cluster;
 use crate::inbound::model::{self, ServedInbound};
-use crate::report::Report;
 use crate::wire;
 
 /// Defaults of a `serviceProbe`.
@@ -46,7 +46,7 @@ fn probed(dataplane: &DataplaneSpec) -> Vec<ServedInbound<'_>> {
     };
     // Whose generator reports what is wrong.
     let nobody = ResourceKey::of::<kinds::Dataplane>("", "");
-    let mut all = model::inbounds(networking, &nobody, &mut Report::default());
+    let mut all = model::inbounds(networking, &nobody, &mut RenderDiagnostics::default());
     all.retain(|inbound| inbound.probe.is_some());
     all
 }

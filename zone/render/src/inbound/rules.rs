@@ -8,11 +8,11 @@ use torii_resource::kind::Kind;
 use torii_resource::kinds::{FaultInjection, RateLimit};
 use torii_resource::policy::{Policy, all_for_inbound};
 
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::inbound::model::ServedInbound;
 use crate::inbound::source;
-use crate::policy::trace::{Traced, Tracer};
+use crate::policy::tracing::{Tracer, TracingSettings};
 use crate::policy::{fault_injection, rate_limit};
-use crate::report::{PartPlace, Report};
 
 /// Rules for the requests of an HTTP inbound.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ pub(crate) struct Rules {
     /// A route each: the first that matches a request limits it.
     pub(crate) limits: Vec<Limit>,
     /// Tracing of the requests.
-    pub(crate) traced: Option<Traced>,
+    pub(crate) traced: Option<TracingSettings>,
 }
 
 /// The limit of the requests of some sources.
@@ -38,7 +38,7 @@ pub(crate) fn rules(
     view: &SidecarView,
     tracer: Option<Tracer<'_>>,
     inbound: &ServedInbound<'_>,
-    report: &mut Report,
+    report: &mut RenderDiagnostics,
 ) -> Rules {
     let tracer = tracer.filter(|_| inbound.workload.protocol.is_http());
     let mut rules = Rules {
@@ -76,10 +76,10 @@ fn left_out<K: Kind>(
     policy: &Policy<K>,
     inbound: &ServedInbound<'_>,
     reason: &str,
-    report: &mut Report,
+    report: &mut RenderDiagnostics,
 ) {
     let (field, reason) = reason.split_once(": ").unwrap_or(("conf", reason));
-    let place = PartPlace {
+    let place = DiagnosticLocation {
         part: &inbound.listener,
         resource: &policy.key,
     };

@@ -5,18 +5,18 @@ use torii_proto::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, DiscoveryType, EdsClusterConfig,
 };
 
-use crate::ingress::passage::Passage;
-use crate::part::Part;
+use crate::ingress::sni_route::SniRoute;
 use crate::policy::circuit_breaker;
-use crate::reach::cluster::{BUFFER_LIMIT, kept_alive};
-use crate::reach::name;
+use crate::resource::XdsResource;
+use crate::upstream::cluster::{BUFFER_LIMIT, kept_alive};
+use crate::upstream::name;
 use crate::wire;
 
 /// Instances are near. Clients wait some 10 s for the end of their own handshake, in which more than one may have to be tried.
 const CONNECT_TIMEOUT_MILLIS: u32 = 3_000;
 
 /// The Envoy cluster.
-pub(crate) fn part(passage: &Passage<'_>) -> Part {
+pub(crate) fn part(passage: &SniRoute<'_>) -> XdsResource {
     let mut cluster = Cluster {
         name: passage.cluster.clone(),
         alt_stat_name: name::statistics(&passage.cluster),
@@ -33,5 +33,5 @@ pub(crate) fn part(passage: &Passage<'_>) -> Part {
     };
     // As much as clients send: their proxies have the limits that policies set.
     circuit_breaker::apply(&[], &mut cluster);
-    Part::new(passage.cluster.clone(), &cluster)
+    XdsResource::new(passage.cluster.clone(), &cluster)
 }

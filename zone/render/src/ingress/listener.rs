@@ -14,11 +14,11 @@ use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::
 use torii_proto::envoy::google::protobuf::BoolValue;
 
 use crate::inbound::cluster::IDLE_TIMEOUT_MILLIS;
-use crate::ingress::passage::Passage;
-use crate::part::Part;
-use crate::reach::cluster::BUFFER_LIMIT;
-use crate::reach::name;
+use crate::ingress::sni_route::SniRoute;
+use crate::resource::XdsResource;
 use crate::tls::inspector::tls_inspector;
+use crate::upstream::cluster::BUFFER_LIMIT;
+use crate::upstream::name;
 use crate::wire;
 
 /// Number of instances that are tried for a connection: the client cannot know that the first one is gone.
@@ -40,7 +40,7 @@ pub(crate) fn name(proxy: &ZoneProxy) -> String {
 pub(crate) fn part(
     proxy: &ZoneProxy,
     chains: Vec<FilterChain>,
-) -> Result<Part, (&'static str, String)> {
+) -> Result<XdsResource, (&'static str, String)> {
     if proxy.address.parse::<IpAddr>().is_err() {
         let reason = format!(
             "'{}' cannot be listened on: give an IP address of the machine; an ingress has the name by which others reach it as \
@@ -60,11 +60,11 @@ pub(crate) fn part(
         filter_chains: or_nobody(chains),
         ..Listener::default()
     };
-    Ok(Part::new(name, &listener))
+    Ok(XdsResource::new(name, &listener))
 }
 
 /// The same for what comes through tunnels alone: nobody can connect to it.
-pub(crate) fn inside(name: &str, chains: Vec<FilterChain>) -> Part {
+pub(crate) fn inside(name: &str, chains: Vec<FilterChain>) -> XdsResource {
     let listener = Listener {
         name: name.to_owned(),
         traffic_direction: TrafficDirection::Inbound as i32,
@@ -76,7 +76,7 @@ pub(crate) fn inside(name: &str, chains: Vec<FilterChain>) -> Part {
         )),
         ..Listener::default()
     };
-    Part::new(name, &listener)
+    XdsResource::new(name, &listener)
 }
 
 /// Envoy takes no listener without a chain. Whoever looks whether the port is open finds it so.
@@ -97,7 +97,7 @@ pub(crate) fn asks_for(server_names: &[String]) -> Option<FilterChainMatch> {
 }
 
 /// The chain that passes connections on as they are.
-pub(crate) fn chain(passage: &Passage<'_>) -> FilterChain {
+pub(crate) fn chain(passage: &SniRoute<'_>) -> FilterChain {
     let proxy = TcpProxy {
         stat_prefix: name::statistics(&passage.cluster),
         cluster_specifier: Some(ClusterSpecifier::Cluster(passage.cluster.clone())),

@@ -33,14 +33,14 @@ use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::modify::{
 };
 use torii_resource::re2;
 
-use crate::gateway::{criteria, filter as edits, route};
+use crate::gateway::{filter as edits, route, route_match};
 use crate::http::{HEADER_LINES, HEADERS_KIB, address_as_host, of_every_age};
 use crate::inbound::source;
 use crate::outbound::listener::Traffic;
 use crate::outbound::model::ServedOutbound;
-use crate::outbound::target::{OutboundTarget, Share};
+use crate::outbound::target::{OutboundTarget, WeightedDestination};
 use crate::policy::{rate_limit, retry};
-use crate::reach::{format, name};
+use crate::upstream::{format, name};
 use crate::wire;
 
 /// The manager. WebSocket is let through, as by gateways (choices §1).
@@ -147,7 +147,7 @@ fn everything() -> RouteMatch {
     }
 }
 
-fn action(shares: &[Share], traffic: &Traffic<'_>) -> RouteAction {
+fn action(shares: &[WeightedDestination], traffic: &Traffic<'_>) -> RouteAction {
     let clusters = match shares {
         [only] => ClusterSpecifier::Cluster(only.cluster.to_string()),
         several => ClusterSpecifier::WeightedClusters(WeightedCluster {
@@ -246,7 +246,7 @@ fn matching(rule: &Http) -> RouteMatch {
         None => PathSpecifier::Prefix("/".to_owned()),
         Some(MatcherType::Prefix(path)) => PathSpecifier::Prefix(path.clone()),
         Some(MatcherType::Exact(path)) => PathSpecifier::Path(path.clone()),
-        Some(MatcherType::Regex(pattern)) => PathSpecifier::SafeRegex(criteria::regex(pattern)),
+        Some(MatcherType::Regex(pattern)) => PathSpecifier::SafeRegex(route_match::regex(pattern)),
     };
     let method = given.method.iter().map(|method| (":method", method));
     let headers = given.headers.iter();
@@ -265,7 +265,7 @@ fn header(name: &str, value: &Given) -> Option<HeaderMatcher> {
     let pattern = match value.matcher_type.clone()? {
         MatcherType::Prefix(text) => MatchPattern::Prefix(text),
         MatcherType::Exact(text) => MatchPattern::Exact(text),
-        MatcherType::Regex(pattern) => MatchPattern::SafeRegex(criteria::regex(&pattern)),
+        MatcherType::Regex(pattern) => MatchPattern::SafeRegex(route_match::regex(&pattern)),
     };
     let matcher = StringMatcher {
         match_pattern: Some(pattern),
@@ -301,7 +301,7 @@ fn rewrite(modify: &Modify, action: &mut RouteAction) {
 
 fn replacement(regex: &RegexReplace) -> RegexMatchAndSubstitute {
     RegexMatchAndSubstitute {
-        pattern: Some(criteria::regex(&regex.pattern)),
+        pattern: Some(route_match::regex(&regex.pattern)),
         substitution: regex.substitution.clone(),
     }
 }

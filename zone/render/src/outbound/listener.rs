@@ -16,15 +16,15 @@ use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 use torii_proto::kuma::mesh::v1alpha1::Retry;
 use torii_resource::tags::MESH;
 
-use crate::gateway::chain;
+use crate::gateway::filter_chain;
 use crate::outbound::http;
 use crate::outbound::model::ServedOutbound;
 use crate::outbound::target::OutboundTarget;
-use crate::part::Part;
 use crate::policy::retry;
-use crate::policy::timeout::Times;
-use crate::policy::trace::Traced;
-use crate::reach::name;
+use crate::policy::timeout::Timeouts;
+use crate::policy::tracing::TracingSettings;
+use crate::resource::XdsResource;
+use crate::upstream::name;
 use crate::wire;
 
 /// `Listener.metadata`
@@ -37,13 +37,13 @@ const FILTER_METADATA: u32 = 1;
 pub(crate) struct Traffic<'a> {
     /// Protocol that is spoken. One that is not known is bytes.
     pub(crate) protocol: Protocol,
-    pub(crate) times: Times,
+    pub(crate) times: Timeouts,
     /// The most specific first.
     pub(crate) retries: Vec<&'a Retry>,
     /// Configuration that each route has for the filter that limits requests.
     pub(crate) limit: Option<Any>,
     pub(crate) log: Option<AccessLog>,
-    pub(crate) traced: Option<Traced>,
+    pub(crate) traced: Option<TracingSettings>,
     /// Value of the header that says who the proxy is.
     pub(crate) tags: &'a str,
     /// A destination is outside of the mesh, where the name of the host counts.
@@ -55,7 +55,7 @@ pub(crate) fn part(
     outbound: ServedOutbound<'_>,
     target: &OutboundTarget<'_>,
     traffic: &Traffic<'_>,
-) -> Part {
+) -> XdsResource {
     let (filter, config) = if traffic.protocol.is_http() {
         (
             "envoy.filters.network.http_connection_manager",
@@ -91,7 +91,8 @@ pub(crate) fn part(
     wire::append(&mut body, METADATA, &metadata);
     let clusters = target.shares().map(|share| share.cluster.clone());
     let collector = traffic.traced.iter().map(|traced| traced.collector.clone());
-    Part::from_body(outbound.listener(), Bytes::from(body)).with_clusters(clusters.chain(collector))
+    XdsResource::from_body(outbound.listener(), Bytes::from(body))
+        .with_clusters(clusters.chain(collector))
 }
 
 /// Rules for HTTP requests do not count here.
@@ -107,7 +108,7 @@ fn tcp(
         .collect();
     TcpProxy {
         stat_prefix: name::statistics(outbound.service),
-        cluster_specifier: Some(chain::clusters(&weights)),
+        cluster_specifier: Some(filter_chain::clusters(&weights)),
         max_connect_attempts: retry::max_connect_attempts(&traffic.retries).and_then(wire::number),
         idle_timeout: Some(traffic.times.tcp_idle),
         access_log: traffic.log.iter().cloned().collect(),

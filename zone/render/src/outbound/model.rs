@@ -9,8 +9,8 @@ use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Outbound as Spec;
 use torii_resource::ResourceKey;
 use torii_resource::tags::{SERVICE, Tags};
 
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::inbound::model::has_listener;
-use crate::report::{PartPlace, Report};
 
 /// Address of an outbound that names none.
 const LOOPBACK: &str = "127.0.0.1";
@@ -74,7 +74,7 @@ impl<'a> ServedOutbound<'a> {
 pub(crate) fn outbounds<'a>(
     proxy: &'a SidecarProxy,
     dataplane: &ResourceKey,
-    report: &mut Report,
+    report: &mut RenderDiagnostics,
 ) -> Vec<ServedOutbound<'a>> {
     let networking = proxy.spec.networking.as_ref();
     let mut taken: BTreeSet<_> = networking.into_iter().flat_map(inbounds).collect();
@@ -89,7 +89,7 @@ pub(crate) fn outbounds<'a>(
             again.then(|| ("port", reason.to_owned()))
         });
         if let Some((field, reason)) = fault {
-            let place = PartPlace {
+            let place = DiagnosticLocation {
                 part: &outbound.listener(),
                 resource: dataplane,
             };
@@ -155,7 +155,7 @@ mod tests {
                 id: ProxyId::of(&resource.key).unwrap(),
                 spec: resource.decode::<kinds::Dataplane>().unwrap(),
             };
-            outbounds(&proxy, &resource.key, &mut Report::default()).len()
+            outbounds(&proxy, &resource.key, &mut RenderDiagnostics::default()).len()
         };
         assert_eq!((served("NotReady"), served("Ignored")), (0, 1));
     }

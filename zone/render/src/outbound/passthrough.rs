@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use torii_mesh::{MeshSettings, SidecarView};
-use torii_names::AddressRanges;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, DiscoveryType, LbPolicy,
@@ -21,12 +20,13 @@ use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::TransparentProxying;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::State;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::transparent_proxying::IpFamilyMode;
+use torii_vip::ActiveVipCidrs;
 
 use crate::inbound::cluster::pass;
 use crate::inbound::model::Security;
-use crate::part::{Part, Parts, TypeUrl};
-use crate::reach::cluster::kept_alive;
-use crate::reach::name;
+use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
+use crate::upstream::cluster::kept_alive;
+use crate::upstream::name;
 use crate::wire;
 
 /// A cluster without endpoints: who is sent there is refused at once, instead of waiting for an address that nobody has.
@@ -51,7 +51,7 @@ pub(crate) fn is_open(mesh: &MeshSettings) -> bool {
 }
 
 /// Adds the listeners that redirected connections come to, and where they lead.
-pub(crate) fn put(view: &SidecarView, redirection: &TransparentProxying, parts: &mut Parts) {
+pub(crate) fn put(view: &SidecarView, redirection: &TransparentProxying, parts: &mut XdsSnapshot) {
     let v4 = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
     let v6 = is_dual(redirection).then_some(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
     let open = is_open(&view.mesh);
@@ -75,7 +75,12 @@ fn family(any: IpAddr) -> &'static str {
     if any.is_ipv6() { "ipv6" } else { "ipv4" }
 }
 
-fn outbound((any, port): (IpAddr, u32), open: bool, ranges: &AddressRanges, parts: &mut Parts) {
+fn outbound(
+    (any, port): (IpAddr, u32),
+    open: bool,
+    ranges: &ActiveVipCidrs,
+    parts: &mut XdsSnapshot,
+) {
     parts.insert(TypeUrl::Cluster, nowhere());
     let name = format!("outbound:passthrough:{}", family(any));
     let rest = if open {
@@ -103,7 +108,7 @@ fn outbound((any, port): (IpAddr, u32), open: bool, ranges: &AddressRanges, part
         chains.collect(),
     );
     let clusters = [NOWHERE, rest].map(Arc::from);
-    let part = Part::new(name.as_str(), &listener).with_clusters(clusters);
+    let part = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
     parts.insert(TypeUrl::Listener, part);
 }
 
@@ -124,7 +129,7 @@ fn guarded(view: &SidecarView) -> BTreeSet<u32> {
         .collect()
 }
 
-fn inbound(any: IpAddr, port: u32, guarded: &BTreeSet<u32>, parts: &mut Parts) {
+fn inbound(any: IpAddr, port: u32, guarded: &BTreeSet<u32>, parts: &mut XdsSnapshot) {
     let name = format!("inbound:passthrough:{}", family(any));
     parts.insert(TypeUrl::Cluster, original(&name, Some(any)));
     let mut clusters: Vec<Arc<str>> = vec![Arc::from(name.as_str())];
@@ -141,7 +146,7 @@ fn inbound(any: IpAddr, port: u32, guarded: &BTreeSet<u32>, parts: &mut Parts) {
     });
     let chains = closed.chain([chain(&name)]).collect();
     let listener = listener(&name, (any, port), TrafficDirection::Inbound, chains);
-    let part = Part::new(name.as_str(), &listener).with_clusters(clusters);
+    let part = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
     parts.insert(TypeUrl::Listener, part);
 }
 
@@ -187,7 +192,7 @@ fn chain(cluster: &str) -> FilterChain {
 }
 
 /// To wherever the client meant; from an address that the kernel does not redirect where that is the own machine.
-fn original(name: &str, inbound: Option<IpAddr>) -> Part {
+fn original(name: &str, inbound: Option<IpAddr>) -> XdsResource {
     let cluster = Cluster {
         name: name.to_owned(),
         alt_stat_name: name::statistics(name),
@@ -201,10 +206,10 @@ fn original(name: &str, inbound: Option<IpAddr>) -> Part {
         upstream_bind_config: inbound.map(pass),
         ..Cluster::default()
     };
-    Part::new(name, &cluster)
+    XdsResource::new(name, &cluster)
 }
 
-fn nowhere() -> Part {
+fn nowhere() -> XdsResource {
     let cluster = Cluster {
         name: NOWHERE.to_owned(),
         alt_stat_name: name::statistics(NOWHERE),
@@ -216,5 +221,5 @@ fn nowhere() -> Part {
         }),
         ..Cluster::default()
     };
-    Part::new(NOWHERE, &cluster)
+    XdsResource::new(NOWHERE, &cluster)
 }

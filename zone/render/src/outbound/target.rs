@@ -6,22 +6,22 @@ use torii_proto::kuma::mesh::v1alpha1::TrafficRoute;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::{Http, LoadBalancer, Split};
 use torii_resource::tags::{ANY, MESH, SERVICE, Tags};
 
-use crate::reach::name;
+use crate::upstream::name;
 
 /// Target of an outbound.
 #[derive(Debug)]
 pub(crate) struct OutboundTarget<'a> {
     /// For HTTP requests, in order: the first that matches decides. Each with its position in the TrafficRoute.
-    pub(crate) rules: Vec<(usize, &'a Http, Vec<Share>)>,
+    pub(crate) rules: Vec<(usize, &'a Http, Vec<WeightedDestination>)>,
     /// For everything else.
-    pub(crate) rest: Vec<Share>,
+    pub(crate) rest: Vec<WeightedDestination>,
     /// Load balancing between instances; none: in turn.
     pub(crate) balancer: Option<&'a LoadBalancer>,
 }
 
 /// A destination, and its weight among those beside it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Share {
+pub(crate) struct WeightedDestination {
     /// Name of the Envoy cluster.
     pub(crate) cluster: Arc<str>,
     /// Without the mesh.
@@ -32,7 +32,7 @@ pub(crate) struct Share {
     pub(crate) weight: u32,
 }
 
-impl Share {
+impl WeightedDestination {
     pub(crate) fn service(&self) -> &str {
         name::service(&self.destination).unwrap_or_default()
     }
@@ -65,13 +65,13 @@ impl<'a> OutboundTarget<'a> {
     }
 
     /// Every destination, some more than once.
-    pub(crate) fn shares(&self) -> impl Iterator<Item = &Share> {
+    pub(crate) fn shares(&self) -> impl Iterator<Item = &WeightedDestination> {
         let rules = self.rules.iter().flat_map(|(_, _, shares)| shares);
         self.rest.iter().chain(rules)
     }
 }
 
-fn shares(split: &[Split], only: &Tags, outbound: &Tags) -> Vec<Share> {
+fn shares(split: &[Split], only: &Tags, outbound: &Tags) -> Vec<WeightedDestination> {
     if split.is_empty() {
         return vec![share(resolved(only, outbound), 1)];
     }
@@ -90,14 +90,14 @@ fn resolved(destination: &Tags, outbound: &Tags) -> Tags {
     tags
 }
 
-fn share(mut tags: Tags, weight: u32) -> Share {
+fn share(mut tags: Tags, weight: u32) -> WeightedDestination {
     let service = tags.get(SERVICE).cloned().unwrap_or_default();
     let mut cluster = name::cluster(&service, &tags, &Tags::new());
     let mesh = tags.remove(MESH);
     if let Some(mesh) = &mesh {
         cluster = format!("{cluster}_{mesh}");
     }
-    Share {
+    WeightedDestination {
         cluster: Arc::from(cluster),
         destination: tags,
         mesh,

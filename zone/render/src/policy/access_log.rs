@@ -4,7 +4,7 @@
 
 mod format;
 
-use torii_mesh::{Home, LeadsBack, MeshSettings};
+use torii_mesh::{LocalAddresses, LoopReason, MeshSettings};
 use torii_proto::envoy::config::accesslog::v3::AccessLog;
 use torii_proto::envoy::config::accesslog::v3::access_log::ConfigType;
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
@@ -13,9 +13,9 @@ use torii_proto::envoy::config::core::v3::{DataSource, SubstitutionFormatString}
 use torii_proto::envoy::extensions::access_loggers::file::v3::FileAccessLog;
 use torii_proto::envoy::extensions::access_loggers::file::v3::file_access_log::AccessLogFormat;
 use torii_proto::kuma::mesh::v1alpha1::{LoggingBackend, TrafficLog};
-use torii_resource::format::open;
+use torii_resource::format::proto_struct;
 
-use crate::reach::format::literal;
+use crate::upstream::format::literal;
 use crate::wire;
 
 const DEFAULT_HTTP: &str = "[%START_TIME%] %KUMA_MESH% \
@@ -68,8 +68,8 @@ pub(crate) fn tcp(backend: &LoggingBackend, origin: &LogOrigin<'_>) -> Result<Ac
 }
 
 /// Whether the lines would go to the proxy itself. A collector beside the proxy, at a loopback address, is right.
-pub(crate) fn leads_back(backend: &LoggingBackend, home: &Home) -> bool {
-    let address = open::text(backend.conf.as_ref(), "address").unwrap_or_default();
+pub(crate) fn leads_back(backend: &LoggingBackend, home: &LocalAddresses) -> bool {
+    let address = proto_struct::text(backend.conf.as_ref(), "address").unwrap_or_default();
     let place = address
         .rsplit_once(':')
         .and_then(|(host, port)| Some((host, port.parse().ok()?)));
@@ -78,7 +78,7 @@ pub(crate) fn leads_back(backend: &LoggingBackend, home: &Home) -> bool {
 
 /// Why a backend that [leads back](leads_back) is not used.
 pub(crate) fn led_back() -> String {
-    format!("conf.address: {}", LeadsBack::Proxy.reason())
+    format!("conf.address: {}", LoopReason::Proxy.reason())
 }
 
 fn logger(
@@ -91,7 +91,7 @@ fn logger(
         .map_err(|reason| format!("format: {reason}"))?;
     let conf = backend.conf.as_ref();
     let setting = |key: &str| {
-        let value = open::text(conf, key).map_err(|reason| format!("conf.{reason}"))?;
+        let value = proto_struct::text(conf, key).map_err(|reason| format!("conf.{reason}"))?;
         if value.is_empty() || value.contains(char::is_control) {
             return Err(format!(
                 "conf.{key}: must be text without control characters"

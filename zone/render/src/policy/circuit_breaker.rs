@@ -11,7 +11,7 @@ use torii_proto::kuma::mesh::v1alpha1::circuit_breaker::conf::detectors::{
 use torii_proto::kuma::mesh::v1alpha1::circuit_breaker::conf::{Detectors, Thresholds as Limits};
 use torii_resource::defaults;
 
-use crate::policy::{duration, panic};
+use crate::policy::{duration, panic_threshold};
 use crate::wire;
 
 /// Hundred percent: whoever is detected is ejected.
@@ -45,7 +45,7 @@ pub(crate) fn apply(policies: &[&CircuitBreaker], cluster: &mut Cluster) {
     let limits = confs.iter().filter_map(|conf| conf.thresholds);
     cluster.circuit_breakers = Some(breakers(limits));
     cluster.outlier_detection = Some(outliers(&confs));
-    panic::only_without_anybody(cluster);
+    panic_threshold::only_without_anybody(cluster);
 }
 
 /// For the default priority, which is the only one that is used.

@@ -19,7 +19,7 @@ use torii_proto::kuma::mesh::v1alpha1::fault_injection::conf::{Abort, Delay, Res
 use torii_resource::kinds;
 
 use crate::policy::duration;
-use crate::{share, wire};
+use crate::{fractional_percent, wire};
 
 /// The filter that reads the configuration of a route under this name.
 pub(crate) const FILTER: &str = "envoy.filters.http.fault";
@@ -110,7 +110,7 @@ fn bandwidth(bandwidth: &ResponseBandwidth) -> Result<Option<FaultRateLimit>, St
 
 /// None for a fault that never happens.
 fn portion(percentage: Option<f64>) -> Option<FractionalPercent> {
-    share::of(percentage?)
+    fractional_percent::of(percentage?)
 }
 
 #[cfg(test)]

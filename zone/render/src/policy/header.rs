@@ -4,7 +4,7 @@ use torii_proto::envoy::config::core::v3::HeaderValueOption;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 
 use crate::gateway::{filter, route};
-use crate::reach::format;
+use crate::upstream::format;
 
 /// Name, value as the user wrote it, and whether it stands beside the values that are there or replaces them.
 pub(super) type Header<'a> = (&'a str, &'a str, bool);

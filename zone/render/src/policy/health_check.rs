@@ -21,7 +21,7 @@ use torii_proto::kuma::mesh::v1alpha1::health_check::Conf;
 use torii_proto::kuma::mesh::v1alpha1::health_check::conf::{Http, Tcp};
 
 use crate::gateway::filter;
-use crate::policy::panic::{self, balancing};
+use crate::policy::panic_threshold::{self, balancing};
 use crate::policy::{duration, header};
 use crate::wire;
 
@@ -47,7 +47,7 @@ pub(crate) fn apply(spec: &HealthCheck, protocol: Protocol, cluster: &mut Cluste
             value: f64::from(value),
         });
     }
-    panic::only_without_anybody(cluster);
+    panic_threshold::only_without_anybody(cluster);
     if let Some(fail) = conf.fail_traffic_on_panic {
         fail_on_panic(fail, balancing(cluster));
     }

@@ -18,7 +18,7 @@ use torii_proto::kuma::mesh::v1alpha1::ProxyTemplate;
 use torii_proto::kuma::mesh::v1alpha1::proxy_template::Modifications;
 use torii_proto::kuma::mesh::v1alpha1::proxy_template::modifications::Type;
 
-use crate::part::Parts;
+use crate::resource::XdsSnapshot;
 
 use edit::Edit;
 use effect::Effect;
@@ -72,7 +72,7 @@ pub(crate) struct TemplateOutcome {
 }
 
 /// Changes the parts as the template says.
-pub(crate) fn apply(parts: &mut Parts, template: &ProxyTemplate) -> TemplateOutcome {
+pub(crate) fn apply(parts: &mut XdsSnapshot, template: &ProxyTemplate) -> TemplateOutcome {
     let mut outcome = TemplateOutcome::default();
     let Some(conf) = &template.conf else {
         return outcome;

@@ -11,7 +11,7 @@ use crate::policy::duration::{self, ZERO};
 /// Longest times for what goes to a service. Zero: as long as it likes. All of it is always written, for what is absent
 /// is Envoy's own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Times {
+pub(crate) struct Timeouts {
     /// Until a connection is made; never zero.
     pub(crate) connect: Duration,
     /// A connection of bytes without any.
@@ -26,7 +26,7 @@ pub(crate) struct Times {
     pub(crate) max_stream: Duration,
 }
 
-impl Times {
+impl Timeouts {
     /// For a gateway. Each time comes from the first of the policies, the most specific first, that has it; what none of them
     /// has, from the defaults.
     pub(crate) fn at_gateway(policies: &[&Timeout], protocol: Protocol) -> Self {

@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_mesh::{AbsentSecrets, EgressMesh, EgressView, Reach};
+use torii_mesh::{EgressMesh, EgressView, MissingSecretPolicy, UpstreamView};
 use torii_resource::tags::{SERVICE, ZONE};
 use torii_resource::{ResourceKey, kinds};
 
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::egress::way_out;
-use crate::ingress::passage::{Passage, ServerNames};
+use crate::ingress::sni_route::{ServerNames, SniRoute};
 use crate::ingress::{cluster, listener};
-use crate::part::{Parts, Rendered, TypeUrl};
 use crate::proxy::renderer::ProxyIdentity;
 use crate::proxy::sidecar::put_secrets;
-use crate::reach::backend::Way;
-use crate::reach::{behind, endpoint};
-use crate::report::{PartPlace, Report};
+use crate::resource::{Rendered, TypeUrl, XdsSnapshot};
+use crate::upstream::backend::UpstreamKind;
+use crate::upstream::{endpoint, resolve};
 
 /// Renders everything that the Envoy of an egress gets: its listener, and for each server name a cluster of other zones'
 /// ingresses, to which connections are passed on as they are, or of ExternalServices. `identities` are the egress's own, by
@@ -26,11 +26,11 @@ pub fn render_egress(
     view: &EgressView,
     identities: &BTreeMap<Arc<str>, Arc<ProxyIdentity>>,
 ) -> Rendered {
-    let mut report = Report::default();
-    let mut parts = Parts::new();
+    let mut report = RenderDiagnostics::default();
+    let mut parts = XdsSnapshot::new();
     let name = listener::name(&view.proxy);
     let key = view.proxy.id.key();
-    let place = PartPlace {
+    let place = DiagnosticLocation {
         part: &name,
         resource: &key,
     };
@@ -42,7 +42,7 @@ pub fn render_egress(
         };
         let own = &mesh.own.mesh.name;
         // A listener waits for every certificate that it asks for, and this one is for all meshes.
-        let proven = mesh.own.absent == AbsentSecrets::Placeholder
+        let proven = mesh.own.absent == MissingSecretPolicy::Placeholder
             || identities.contains_key(own) && mesh.own.ca.is_some();
         for service in &mesh.services {
             for asked in &service.asked {
@@ -54,12 +54,13 @@ pub fn render_egress(
                 destination.insert(SERVICE.to_owned(), service.name.as_ref().to_owned());
                 if client.reach.elsewhere.contains_key(&service.name) {
                     let to = (cluster.as_str(), &destination);
-                    let addresses = behind::addresses(&client.reach, to, Way::Mesh, &mut report);
+                    let addresses =
+                        resolve::addresses(&client.reach, to, UpstreamKind::Mesh, &mut report);
                     parts.insert(
                         TypeUrl::Endpoint,
                         endpoint::part(&cluster, &addresses, None),
                     );
-                    let passage = Passage {
+                    let passage = SniRoute {
                         server_names: vec![server_name],
                         cluster,
                         addresses,
@@ -68,7 +69,7 @@ pub fn render_egress(
                     chains.push(listener::chain(&passage));
                     clusters.push(Arc::from(passage.cluster));
                 } else if !proven {
-                    let place = PartPlace {
+                    let place = DiagnosticLocation {
                         part: &name,
                         resource: &ResourceKey::of::<kinds::Mesh>("", own),
                     };
@@ -96,7 +97,7 @@ pub fn render_egress(
             parts.insert(TypeUrl::Listener, part);
         }
         Err((field, reason)) => {
-            parts = Parts::new();
+            parts = XdsSnapshot::new();
             report.left_out(place, field, reason);
         }
     }
@@ -118,7 +119,7 @@ pub fn render_egress(
 }
 
 /// Reason why the certificate of a mesh is missed for a service outside; none: nobody would come here for it.
-fn missed_certificate(mesh: &EgressMesh, reach: &Reach, service: &str) -> Option<String> {
+fn missed_certificate(mesh: &EgressMesh, reach: &UpstreamView, service: &str) -> Option<String> {
     if mesh.has_proxies {
         let reason = "the egress has no certificate of the mesh yet: nobody reaches what is outside until it has";
         return Some(reason.to_owned());

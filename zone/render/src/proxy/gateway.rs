@@ -2,8 +2,8 @@
 
 use torii_mesh::GatewayView;
 
-use crate::part::Rendered;
 use crate::proxy::renderer::Renderer;
+use crate::resource::Rendered;
 
 /// Renders everything that a builtin gateway's Envoy gets: for each port a listener and its route configurations, for each
 /// destination a cluster and its endpoints, the secrets that they name, and one runtime layer, which is there even without a

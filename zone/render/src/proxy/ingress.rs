@@ -5,27 +5,27 @@ use std::sync::Arc;
 use torii_mesh::{IngressTunnels, IngressView};
 use torii_proto::torii::status::v1::Severity;
 
-use crate::ingress::{cluster, listener, passage};
-use crate::part::{Parts, Rendered, TypeUrl};
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
+use crate::ingress::{cluster, listener, sni_route};
 use crate::proxy::renderer::ProxyIdentity;
-use crate::reach::endpoint;
-use crate::report::{PartPlace, Report};
+use crate::resource::{Rendered, TypeUrl, XdsSnapshot};
 use crate::tunnel;
+use crate::upstream::endpoint;
 
 /// Renders everything that the Envoy of an ingress gets: its listener, a cluster with its endpoints for each server name, and
 /// its tunnels. `identity` is what it shows at the other end of those.
 ///
 /// What cannot be served is in [`Rendered::errors`], and the rest is served.
 pub fn render_ingress(view: &IngressView, identity: Option<&ProxyIdentity>) -> Rendered {
-    let mut report = Report::default();
-    let mut parts = Parts::new();
+    let mut report = RenderDiagnostics::default();
+    let mut parts = XdsSnapshot::new();
     let hidden = matches!(view.tunnels, Some(IngressTunnels::Hidden { .. }));
     let name = if hidden {
         "inbound:tunnels".to_owned()
     } else {
         listener::name(&view.proxy)
     };
-    let passages = passage::passages(view, &name, &mut report);
+    let passages = sni_route::passages(view, &name, &mut report);
     let chains = passages.iter().map(listener::chain).collect();
     let listener = if hidden {
         Ok(listener::inside(&name, chains))
@@ -53,7 +53,7 @@ pub fn render_ingress(view: &IngressView, identity: Option<&ProxyIdentity>) -> R
             }
         }
         Err((field, reason)) => {
-            let place = PartPlace {
+            let place = DiagnosticLocation {
                 part: &name,
                 resource: &view.proxy.id.key(),
             };
@@ -61,7 +61,7 @@ pub fn render_ingress(view: &IngressView, identity: Option<&ProxyIdentity>) -> R
         }
     }
     if !hidden && !view.advertised {
-        let place = PartPlace {
+        let place = DiagnosticLocation {
             part: &name,
             resource: &view.proxy.id.key(),
         };

@@ -6,62 +6,62 @@
 //! services are known by their `Arc`, which the memory holds.
 
 mod clusters;
-mod difference;
-mod host;
-mod own;
+mod diff;
+mod per_proxy;
 mod port;
 mod secret;
 mod table;
 mod tcp;
+mod virtual_host;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_mesh::{GatewayShape, GatewayView, ListenerPolicies};
+use torii_mesh::{GatewayGroupView, GatewayView, ListenerPolicies};
 use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
 use torii_resource::tags::Tags;
 use torii_resource::{ResourceKey, kinds};
 
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
+use crate::ecds::RateLimitFilters;
 use crate::gateway::certificate::CertificateCache;
 use crate::gateway::listener::ListenerPort;
 use crate::gateway::plan::GatewayPlan;
-use crate::gateway::{governed, inert, listener};
-use crate::lasting::Counters;
-use crate::part::{Part, PartError, Parts, Rendered, TypeUrl};
-use crate::policy::{access_log, trace};
-use crate::reach::name;
-use crate::report::{PartPlace, Report};
+use crate::gateway::{ineffective, listener, policies};
+use crate::policy::{access_log, tracing};
+use crate::resource::{Rendered, TypeUrl, XdsResource, XdsResourceError, XdsSnapshot};
+use crate::upstream::name;
 
-use clusters::KnownClusters;
-use difference::difference;
-use secret::Asked;
-use table::KnownTable;
-use tcp::KnownTarget;
+use clusters::ClusterCache;
+use diff::difference;
+use secret::ReferencedCas;
+use table::CachedRouteTable;
+use tcp::CachedTcpTarget;
 
-pub use own::{Own, OwnRenderer, ProxyIdentity};
+pub use per_proxy::{PerProxyInput, PerProxyRenderer, ProxyIdentity};
 
 /// Parts that all proxies of a class get: everything but listeners, limits and identities.
 #[derive(Clone, Debug)]
-pub struct SharedParts {
-    shape: Arc<GatewayShape>,
-    parts: Parts,
+pub struct SharedResources {
+    shape: Arc<GatewayGroupView>,
+    parts: XdsSnapshot,
     plan: Arc<GatewayPlan>,
     /// Counters of the requests that their RateLimits limit.
-    counters: Arc<Counters>,
+    counters: Arc<RateLimitFilters>,
     /// Whether something asks for the proxies' identities.
     identity: bool,
-    errors: Vec<PartError>,
-    notes: Vec<PartError>,
+    errors: Vec<XdsResourceError>,
+    notes: Vec<XdsResourceError>,
 }
 
-impl SharedParts {
+impl SharedResources {
     /// Plan of the listeners and filter chains.
     pub(crate) fn plan(&self) -> &GatewayPlan {
         &self.plan
     }
 
     /// Errors and notes: what is left out, and what may surprise.
-    pub(crate) fn faults(&self) -> (&[PartError], &[PartError]) {
+    pub(crate) fn faults(&self) -> (&[XdsResourceError], &[XdsResourceError]) {
         (&self.errors, &self.notes)
     }
 }
@@ -72,30 +72,31 @@ impl SharedParts {
 /// It remembers, it does not decide: any sequence of shapes gives for each what a new one gives for it. In a shape there is one
 /// route of a name and mesh, as in every one that an index makes.
 #[derive(Debug, Default)]
-pub struct ShapeRenderer {
-    shape: Option<Arc<GatewayShape>>,
+pub struct GroupRenderer {
+    shape: Option<Arc<GatewayGroupView>>,
     /// By name of the route configuration, which has the gateway's name and the port in it.
-    tables: BTreeMap<String, KnownTable>,
+    tables: BTreeMap<String, CachedRouteTable>,
     /// By name of the group of listeners.
-    targets: BTreeMap<String, KnownTarget>,
-    clusters: KnownClusters,
+    targets: BTreeMap<String, CachedTcpTarget>,
+    clusters: ClusterCache,
     certificates: CertificateCache,
-    parts: Parts,
-    last: Option<Arc<SharedParts>>,
+    parts: XdsSnapshot,
+    last: Option<Arc<SharedResources>>,
 }
 
 /// Generates for one gateway proxy again and again: both memories, for when its class is of no interest.
 #[derive(Debug, Default)]
 pub struct Renderer {
-    shape: ShapeRenderer,
-    own: OwnRenderer,
+    shape: GroupRenderer,
+    own: PerProxyRenderer,
 }
 
 impl Renderer {
     /// Renders the same as [`render_gateway`](crate::render_gateway) for this view.
     pub fn render(&mut self, view: &GatewayView) -> Rendered {
         let shared = self.shape.render(&view.shape);
-        self.own.render(&shared, &Own::new(view.proxy.clone()))
+        self.own
+            .render(&shared, &PerProxyInput::new(view.proxy.clone()))
     }
 }
 
@@ -105,9 +106,9 @@ struct Differences {
     policies: BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
 }
 
-impl ShapeRenderer {
+impl GroupRenderer {
     /// Renders what the proxies of this shape have in common.
-    pub fn render(&mut self, shape: &Arc<GatewayShape>) -> Arc<SharedParts> {
+    pub fn render(&mut self, shape: &Arc<GatewayGroupView>) -> Arc<SharedResources> {
         if let (Some(known), Some(last)) = (&self.shape, &self.last)
             && Arc::ptr_eq(known, shape)
         {
@@ -132,15 +133,15 @@ impl ShapeRenderer {
         shared
     }
 
-    fn update(&mut self, shape: &Arc<GatewayShape>) -> SharedParts {
-        let mut report = Report::default();
+    fn update(&mut self, shape: &Arc<GatewayGroupView>) -> SharedResources {
+        let mut report = RenderDiagnostics::default();
         let differences = self.differences(shape);
         let ports = listener::ports(shape, &mut report);
         self.forget_groups_but(&ports);
         self.certificates.begin();
         let mesh = &shape.reach.mesh;
-        let log = governed::log(shape).and_then(|log| access_log::backend(&log.spec, mesh));
-        let trace = governed::trace(shape).and_then(|trace| trace::backend(&trace.spec, mesh));
+        let log = policies::log(shape).and_then(|log| access_log::backend(&log.spec, mesh));
+        let trace = policies::trace(shape).and_then(|trace| tracing::backend(&trace.spec, mesh));
         let mut plan = GatewayPlan {
             mesh: mesh.name.clone(),
             service: service(shape).to_owned(),
@@ -159,22 +160,22 @@ impl ShapeRenderer {
         self.certificates.sweep();
         self.clusters
             .settle(shape, &differences.policies, &mut self.parts);
-        let asked = Asked {
+        let asked = ReferencedCas {
             own_mesh: shape.reach.mesh.mtls().is_some() && self.clusters.any_in_mesh(),
             all_meshes: plan.crosses_meshes(),
         };
         secret::put(shape, asked, secrets, &mut self.parts, &mut report);
         self.put_trace(shape, trace, &mut report);
-        inert::report(shape, &mut report);
+        ineffective::report(shape, &mut report);
         self.report(&ports, &mut report);
         let (errors, notes) = report.finish();
-        let counters = Counters::new(shape);
+        let counters = RateLimitFilters::new(shape);
         let (last, known) = self
             .last
             .as_ref()
             .map(|last| (&last.plan, &last.counters))
             .unzip();
-        SharedParts {
+        SharedResources {
             shape: shape.clone(),
             parts: self.parts.clone(),
             plan: last
@@ -192,7 +193,7 @@ impl ShapeRenderer {
     }
 
     /// Finds what differs from the last shape, and tells the clusters.
-    fn differences(&mut self, shape: &GatewayShape) -> Differences {
+    fn differences(&mut self, shape: &GatewayGroupView) -> Differences {
         let policies: BTreeMap<_, _> = shape
             .listeners
             .iter()
@@ -269,38 +270,39 @@ impl ShapeRenderer {
     /// Makes the cluster of the tracing backend the one that is wanted.
     fn put_trace(
         &mut self,
-        shape: &GatewayShape,
+        shape: &GatewayGroupView,
         backend: Option<&TracingBackend>,
-        report: &mut Report,
+        report: &mut RenderDiagnostics,
     ) {
         let before = self.last.as_ref().and_then(|last| last.plan.trace.as_ref());
         if let Some(before) = before
             && backend != Some(&**before)
         {
-            let name = trace::cluster_name(before);
+            let name = tracing::cluster_name(before);
             self.parts.remove(TypeUrl::Cluster, &name);
         }
         let Some(backend) = backend else {
             return;
         };
         let resource = ResourceKey::of::<kinds::Mesh>("", &shape.reach.mesh.name);
-        let name = trace::cluster_name(backend);
-        let place = PartPlace {
+        let name = tracing::cluster_name(backend);
+        let place = DiagnosticLocation {
             part: &name,
             resource: &resource,
         };
-        let made = trace::tracing(backend, service(shape)).and_then(|_| trace::cluster(backend));
+        let made =
+            tracing::tracing(backend, service(shape)).and_then(|_| tracing::cluster(backend));
         match made {
             Ok(cluster) => put(
                 &mut self.parts,
                 TypeUrl::Cluster,
-                Part::new(&*name, &cluster),
+                XdsResource::new(&*name, &cluster),
             ),
             Err(reason) => report.error(place, "tracing.backends", reason),
         }
     }
 
-    fn report(&self, ports: &[ListenerPort<'_>], report: &mut Report) {
+    fn report(&self, ports: &[ListenerPort<'_>], report: &mut RenderDiagnostics) {
         self.clusters.report(report);
         for (name, table) in &self.tables {
             table.report(name, &self.clusters, report);
@@ -308,7 +310,7 @@ impl ShapeRenderer {
         if self.clusters.some_have_nobody() {
             for port in ports.iter().filter(|port| !port.is_http()) {
                 for group in &port.groups {
-                    KnownTarget::report_nobody(group, &self.clusters, report);
+                    CachedTcpTarget::report_nobody(group, &self.clusters, report);
                 }
             }
         }
@@ -316,7 +318,7 @@ impl ShapeRenderer {
 }
 
 /// Whether the memory of one shape is of use for another.
-fn is_like(known: &GatewayShape, shape: &GatewayShape) -> bool {
+fn is_like(known: &GatewayGroupView, shape: &GatewayGroupView) -> bool {
     known.tags == shape.tags
         && known.reach.mesh.name == shape.reach.mesh.name
         && known.reach.zone == shape.reach.zone
@@ -324,16 +326,16 @@ fn is_like(known: &GatewayShape, shape: &GatewayShape) -> bool {
 }
 
 /// The proxies' own service.
-fn service(shape: &GatewayShape) -> &str {
+fn service(shape: &GatewayGroupView) -> &str {
     name::service(&shape.tags).unwrap_or_default()
 }
 
-fn put(parts: &mut Parts, of: TypeUrl, part: Part) {
+fn put(parts: &mut XdsSnapshot, of: TypeUrl, part: XdsResource) {
     put_shared(parts, of, Arc::new(part));
 }
 
 /// Puts a part in, unless it is there.
-fn put_shared(parts: &mut Parts, of: TypeUrl, part: Arc<Part>) {
+fn put_shared(parts: &mut XdsSnapshot, of: TypeUrl, part: Arc<XdsResource>) {
     let known = parts.get(of, &part.name);
     if known.is_none_or(|known| **known != *part) {
         parts.insert(of, part);

@@ -5,22 +5,22 @@ mod renderer;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use torii_mesh::{AbsentSecrets, SecretData, SidecarView};
+use torii_mesh::{MissingSecretPolicy, SecretData, SidecarView};
 use torii_resource::kinds;
 use torii_resource::{ResourceKey, policy};
 
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
+use crate::dp_features::DataplaneFeatures;
 use crate::inbound::listener::InboundSecurity;
 use crate::inbound::model::Security;
 use crate::inbound::{cluster, listener, model, rules};
-use crate::last_good;
+use crate::last_known_good;
 use crate::outbound::passthrough;
-use crate::part::{Part, PartError, Parts, Rendered, TypeUrl};
-use crate::policy::trace::Tracer;
-use crate::program::Program;
-use crate::proxy::client;
-use crate::proxy::outbounds::Outbounds;
+use crate::policy::tracing::Tracer;
+use crate::proxy::outbound;
+use crate::proxy::outbound_cache::OutboundCache;
 use crate::proxy::renderer::ProxyIdentity;
-use crate::report::{PartPlace, Report};
+use crate::resource::{Rendered, TypeUrl, XdsResource, XdsResourceError, XdsSnapshot};
 use crate::tls::{CaBundle, SecretName, secret};
 
 pub use renderer::SidecarRenderer;
@@ -33,7 +33,7 @@ pub use renderer::SidecarRenderer;
 pub fn render_sidecar(
     view: &SidecarView,
     identity: Option<&ProxyIdentity>,
-    program: &Program,
+    program: &DataplaneFeatures,
 ) -> Rendered {
     let whole = WholeSidecar::new(view, identity, program);
     let (errors, notes) = whole.faults();
@@ -47,25 +47,29 @@ pub fn render_sidecar(
 /// Configuration of a proxy, and what is to be known to make a few of its outbounds anew.
 #[derive(Debug)]
 struct WholeSidecar {
-    parts: Parts,
-    outbounds: Outbounds,
+    parts: XdsSnapshot,
+    outbounds: OutboundCache,
     /// Errors of all but the outbounds.
-    errors: Vec<PartError>,
-    notes: Vec<PartError>,
+    errors: Vec<XdsResourceError>,
+    notes: Vec<XdsResourceError>,
     /// Whether no part of an outbound had to give way to another one of its name.
     complete: bool,
 }
 
 impl WholeSidecar {
-    fn new(view: &SidecarView, identity: Option<&ProxyIdentity>, program: &Program) -> Self {
-        let mut report = Report::default();
-        let mut parts = Parts::new();
-        let key = client::dataplane(view);
+    fn new(
+        view: &SidecarView,
+        identity: Option<&ProxyIdentity>,
+        program: &DataplaneFeatures,
+    ) -> Self {
+        let mut report = RenderDiagnostics::default();
+        let mut parts = XdsSnapshot::new();
+        let key = outbound::dataplane(view);
         let tracer = Tracer::of(view);
         put_inbounds(view, tracer, &key, &mut parts, &mut report);
-        let outbounds = client::put(view, (tracer, program), &key, &mut parts, &mut report);
-        let mut others = Parts::new();
-        if let Some(part) = client::resolver(view, program) {
+        let outbounds = outbound::put(view, (tracer, program), &key, &mut parts, &mut report);
+        let mut others = XdsSnapshot::new();
+        if let Some(part) = outbound::resolver(view, program) {
             others.insert(TypeUrl::Listener, part);
         }
         if let Some(redirection) = view.proxy.redirection() {
@@ -90,8 +94,8 @@ impl WholeSidecar {
     }
 
     /// All errors and notes.
-    fn faults(&self) -> (Vec<PartError>, Vec<PartError>) {
-        let mut report = Report::default();
+    fn faults(&self) -> (Vec<XdsResourceError>, Vec<XdsResourceError>) {
+        let mut report = RenderDiagnostics::default();
         report.repeat(&self.errors);
         report.repeat_notes(&self.notes);
         self.outbounds.repeat(&mut report);
@@ -103,8 +107,8 @@ fn put_inbounds(
     view: &SidecarView,
     tracer: Option<Tracer<'_>>,
     key: &ResourceKey,
-    parts: &mut Parts,
-    report: &mut Report,
+    parts: &mut XdsSnapshot,
+    report: &mut RenderDiagnostics,
 ) {
     let networking = view.proxy.spec.networking.as_ref();
     let inbounds = networking
@@ -126,13 +130,13 @@ fn put_inbounds(
 fn trace(
     view: &SidecarView,
     tracer: Tracer<'_>,
-    parts: &Parts,
-    report: &mut Report,
-) -> Option<Part> {
+    parts: &XdsSnapshot,
+    report: &mut RenderDiagnostics,
+) -> Option<XdsResource> {
     let name = tracer.collector();
     match tracer.cluster() {
         Err(reason) => {
-            let place = PartPlace {
+            let place = DiagnosticLocation {
                 part: &name,
                 resource: &ResourceKey::of::<kinds::Mesh>("", &view.mesh.name),
             };
@@ -140,9 +144,10 @@ fn trace(
             None
         }
         Ok(cluster) => {
-            let traced = |listener: &Arc<Part>| listener.clusters.iter().any(|one| **one == *name);
+            let traced =
+                |listener: &Arc<XdsResource>| listener.clusters.iter().any(|one| **one == *name);
             let any = parts.of_type(TypeUrl::Listener).any(traced);
-            any.then(|| Part::new(name.as_str(), &cluster))
+            any.then(|| XdsResource::new(name.as_str(), &cluster))
         }
     }
 }
@@ -151,15 +156,15 @@ fn trace(
 pub(super) fn put_secrets(
     view: &SidecarView,
     identity: Option<&ProxyIdentity>,
-    parts: &mut Parts,
-    report: &mut Report,
+    parts: &mut XdsSnapshot,
+    report: &mut RenderDiagnostics,
 ) {
     let asked: BTreeSet<Arc<str>> = parts
         .iter()
         .flat_map(|(_, part)| part.secrets.iter().cloned())
         .collect();
     let own = &view.mesh.name;
-    let placeholders = view.absent == AbsentSecrets::Placeholder;
+    let placeholders = view.absent == MissingSecretPolicy::Placeholder;
     if asked.contains(SecretName::identity(own).as_str()) {
         let placeholder = placeholders.then(ProxyIdentity::placeholder);
         if let Some(identity) = identity.or(placeholder.as_ref()) {
@@ -180,7 +185,7 @@ pub(super) fn put_secrets(
         }
         if let Some(reason) = fault {
             let mesh = ResourceKey::of::<kinds::Mesh>("", mesh);
-            let place = PartPlace {
+            let place = DiagnosticLocation {
                 part: name.as_str(),
                 resource: &mesh,
             };
@@ -195,7 +200,7 @@ fn authority(
     placeholders: bool,
 ) -> (Option<CaBundle>, Option<String>) {
     match ca {
-        Some(ca) => last_good::read(ca, |pem| CaBundle::parse(pem)),
+        Some(ca) => last_known_good::read(ca, |pem| CaBundle::parse(pem)),
         None if placeholders => (Some(CaBundle::placeholder()), None),
         None => {
             let reason =

@@ -11,7 +11,7 @@ use x509_parser::public_key::PublicKey as LeafKey;
 
 use crate::tls::pem::{self, Block};
 use crate::tls::private_key::{self, PrivateKey, PublicKey};
-use crate::tls::text::SecretText;
+use crate::tls::secret_string::SecretString;
 
 /// The extension "TLS feature" (RFC 7633): the certificate must come with an OCSP answer.
 const TLS_FEATURE: &str = "1.3.6.1.5.5.7.1.24";
@@ -43,7 +43,7 @@ pub struct ServerCertificate {
     /// The certificates in the order given, the server's own first; each block ends with an empty line.
     pub chain: String,
     /// The private key, one block.
-    pub key: SecretText,
+    pub key: SecretString,
     /// The hosts that it is for: its alternative names, for clients look at nothing else.
     pub hosts: Vec<String>,
 }
@@ -119,7 +119,7 @@ impl ServerCertificate {
         Ok(Self {
             key_type,
             chain: text,
-            key: SecretText::new(pem::encode(key.read.label, key.der)),
+            key: SecretString::new(pem::encode(key.read.label, key.der)),
             hosts,
         })
     }
@@ -129,7 +129,7 @@ impl ServerCertificate {
         Self {
             key_type: KeyType::Rsa,
             chain: format!("<certificates {of}>"),
-            key: SecretText::new(format!("<private key {of}>")),
+            key: SecretString::new(format!("<private key {of}>")),
             hosts: vec!["*".to_owned()],
         }
     }

@@ -12,9 +12,9 @@ use torii_proto::envoy::extensions::transport_sockets::tls::v3::{
     CertificateValidationContext, Secret, TlsCertificate,
 };
 
-use crate::part::Part;
+use crate::resource::XdsResource;
 use crate::tls::certificate::{CaBundle, ServerCertificate};
-use crate::tls::text::SecretText;
+use crate::tls::secret_string::SecretString;
 
 /// Name of a secret. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -107,7 +107,7 @@ fn inline(
 }
 
 /// A listener's certificate.
-pub fn server(name: &SecretName, certificate: &ServerCertificate) -> Part {
+pub fn server(name: &SecretName, certificate: &ServerCertificate) -> XdsResource {
     let text = |text: &str| source(Specifier::InlineString(text.to_owned()));
     part(
         name,
@@ -120,16 +120,16 @@ pub fn server(name: &SecretName, certificate: &ServerCertificate) -> Part {
 }
 
 /// The proxy's own certificate in its mesh, with its chain.
-pub fn identity(mesh: &str, chain: &str, key: &SecretText) -> Part {
+pub fn identity(mesh: &str, chain: &str, key: &SecretString) -> XdsResource {
     own(&SecretName::identity(mesh), chain, key)
 }
 
 /// The certificate that an ingress shows at the other end of a tunnel.
-pub fn tunnel(chain: &str, key: &SecretText) -> Part {
+pub fn tunnel(chain: &str, key: &SecretString) -> XdsResource {
     own(&SecretName::tunnel(), chain, key)
 }
 
-fn own(name: &SecretName, chain: &str, key: &SecretText) -> Part {
+fn own(name: &SecretName, chain: &str, key: &SecretString) -> XdsResource {
     let bytes = |text: &str| source(Specifier::InlineBytes(text.as_bytes().to_vec()));
     part(
         name,
@@ -142,7 +142,7 @@ fn own(name: &SecretName, chain: &str, key: &SecretText) -> Part {
 }
 
 /// The authorities of one mesh.
-pub fn ca(mesh: &str, bundle: &CaBundle) -> Part {
+pub fn ca(mesh: &str, bundle: &CaBundle) -> XdsResource {
     trusted(&SecretName::ca(mesh), [bundle])
 }
 
@@ -150,7 +150,7 @@ pub fn ca(mesh: &str, bundle: &CaBundle) -> Part {
 pub fn ca_of_all_meshes<'a>(
     others: impl IntoIterator<Item = &'a CaBundle>,
     own: &'a CaBundle,
-) -> Part {
+) -> XdsResource {
     trusted(
         &SecretName::ca_of_all_meshes(),
         others.into_iter().chain([own]),
@@ -160,7 +160,7 @@ pub fn ca_of_all_meshes<'a>(
 pub(crate) fn trusted<'a>(
     name: &SecretName,
     bundles: impl IntoIterator<Item = &'a CaBundle>,
-) -> Part {
+) -> XdsResource {
     let texts: Vec<_> = bundles.into_iter().map(CaBundle::as_str).collect();
     part(
         name,
@@ -179,12 +179,12 @@ pub(super) fn source(specifier: Specifier) -> Option<DataSource> {
     })
 }
 
-fn part(name: &SecretName, content: Type) -> Part {
+fn part(name: &SecretName, content: Type) -> XdsResource {
     let secret = Secret {
         name: name.as_str().to_owned(),
         r#type: Some(content),
     };
-    Part::new(name.as_str(), &secret)
+    XdsResource::new(name.as_str(), &secret)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Server names between proxies of meshes (mesh-traffic §1.8).
 
-use torii_mesh::OfferedPort;
+use torii_mesh::ExportedPort;
 use torii_resource::tags::{ANY, MESH, SERVICE, Tags};
 
 /// The key under which a server name holds its mesh: not that of the tag.
@@ -38,8 +38,8 @@ pub fn sni(service: &str, tags: &Tags, mesh: &str) -> Result<String, String> {
 
 /// The server names by which clients of newer Kuma zones ask for a port of a MeshService or MeshMultiZoneService that is in this
 /// zone (names §8.1): the one with a hash, and the one from 2.14 on, where all of its parts fit.
-pub(crate) fn of_port(mesh: &str, zone: &str, port: &OfferedPort) -> Vec<String> {
-    let OfferedPort {
+pub(crate) fn of_port(mesh: &str, zone: &str, port: &ExportedPort) -> Vec<String> {
+    let ExportedPort {
         multi_zone,
         name,
         namespace,
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn ports_of_services_have_the_names_of_the_reference() {
-        let port = |multi_zone, namespace: Option<&str>| OfferedPort {
+        let port = |multi_zone, namespace: Option<&str>| ExportedPort {
             multi_zone,
             name: "backend".to_owned(),
             namespace: namespace.map(str::to_owned),

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use torii_render::{
-    Answered, Author, EditKind, EditTrace, Explanation, Forwarded, GatewayRequest, RequestOutcome,
+    EditKind, EditTrace, Explanation, Forwarded, GatewayRequest, LocalReply, RequestOutcome,
+    ResponseSource,
 };
 
 use crate::client::Response;
@@ -47,7 +48,7 @@ fn same<T: PartialEq + std::fmt::Debug>(what: &str, said: T, got: T, all: &mut V
     }
 }
 
-fn compare_answer(said: &Answered, got: &Response, all: &mut Vec<String>) {
+fn compare_answer(said: &LocalReply, got: &Response, all: &mut Vec<String>) {
     same("status", said.status, got.status, all);
     same(
         "location",
@@ -62,7 +63,7 @@ fn compare_answer(said: &Answered, got: &Response, all: &mut Vec<String>) {
         .is_some_and(|length| length != "0")
         && got.body.is_empty();
     if !head {
-        same("page", said.by == Author::Gateway, page, all);
+        same("page", said.by == ResponseSource::Gateway, page, all);
     }
     same("backend", None, got.headers.get("x-echo-backend"), all);
     compare_response_edits(&said.response_edits, &BTreeMap::new(), got, all);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 
 use torii_proto::descriptor;
-use torii_render::{Parts, TypeUrl};
+use torii_render::{TypeUrl, XdsSnapshot};
 
 /// A running Envoy; it ends with this.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ impl Drop for Envoy {
 
 impl Envoy {
     /// Starts one and waits until it listens on these addresses.
-    pub(crate) fn start(binary: &Path, gateways: &[Parts], listens: &[SocketAddr]) -> Self {
+    pub(crate) fn start(binary: &Path, gateways: &[XdsSnapshot], listens: &[SocketAddr]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("bootstrap.json");
         std::fs::write(&file, bootstrap(gateways).to_string()).unwrap();
@@ -64,7 +64,7 @@ impl Envoy {
 }
 
 /// A static bootstrap with all listeners, routes, clusters and endpoints.
-fn bootstrap(gateways: &[Parts]) -> Value {
+fn bootstrap(gateways: &[XdsSnapshot]) -> Value {
     let mut listeners = Vec::new();
     let mut clusters = Vec::new();
     for parts in gateways {
@@ -166,7 +166,7 @@ fn with_table(scope: &Value, routes: &Map<String, Value>) -> Value {
     scope
 }
 
-fn of_type(parts: &Parts, of: TypeUrl) -> Map<String, Value> {
+fn of_type(parts: &XdsSnapshot, of: TypeUrl) -> Map<String, Value> {
     let of_type = parts.of_type(of).map(|part| {
         let json = descriptor::to_json(of.as_str(), &part.body).unwrap();
         (part.name.clone(), json)

@@ -7,8 +7,8 @@ use std::thread;
 
 use torii_mesh::GatewayView;
 use torii_render::{
-    Author, GatewayRequest, HostTables, LastingTables, Own, OwnRenderer, Parts, RequestOutcome,
-    ShapeRenderer, explain,
+    EcdsRouteTables, GatewayRequest, GroupRenderer, PerProxyInput, PerProxyRenderer,
+    RequestOutcome, ResponseSource, ScopedRouteTables, XdsSnapshot, explain,
 };
 
 use crate::client::Client;
@@ -67,12 +67,12 @@ fn ask(gateway: &Gateway, seed: u64, requests: usize, tally: &Tally) {
 }
 
 /// Everything in the form in which a zone sends it, with a table for each host.
-fn sent(view: &GatewayView) -> Parts {
-    let shared = ShapeRenderer::default().render(&view.shape);
-    let mut renderer = OwnRenderer::default();
-    let whole = renderer.render(&shared, &Own::new(view.proxy.clone()));
-    let lasting = renderer.lasting(&shared, &whole.parts, &mut LastingTables::default());
-    renderer.divide(&lasting, &mut HostTables::default())
+fn sent(view: &GatewayView) -> XdsSnapshot {
+    let shared = GroupRenderer::default().render(&view.shape);
+    let mut renderer = PerProxyRenderer::default();
+    let whole = renderer.render(&shared, &PerProxyInput::new(view.proxy.clone()));
+    let lasting = renderer.lasting(&shared, &whole.parts, &mut EcdsRouteTables::default());
+    renderer.divide(&lasting, &mut ScopedRouteTables::default())
 }
 
 /// A word for the kind of question and answer.
@@ -82,9 +82,9 @@ fn kind(request: &GatewayRequest, outcome: &RequestOutcome) -> String {
         RequestOutcome::Connected { .. } => "connected",
         RequestOutcome::Forwarded(_) => "forwarded",
         RequestOutcome::Answered(answered) => match answered.by {
-            Author::Route => "redirected",
-            Author::Gateway => "page",
-            Author::Envoy => "refused",
+            ResponseSource::Route => "redirected",
+            ResponseSource::Gateway => "page",
+            ResponseSource::Envoy => "refused",
         },
     };
     format!("{} {outcome}", request.scheme())

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use torii_mesh::{Index, ProxyId};
-use torii_render::{Program, Rendered, TypeUrl, render_sidecar};
+use torii_render::{DataplaneFeatures, Rendered, TypeUrl, render_sidecar};
 
 use crate::sidecar::rendered;
 use crate::support::{self, changes, lines, of_type};
@@ -391,7 +391,11 @@ fn filters_after(steps: &[(&str, bool)]) -> Vec<String> {
     let filters = steps.iter().map(|(documents, there)| {
         let (all, _) = support::resources(documents);
         index.apply(changes(&all).map(|(key, one)| (key, one.filter(|_| *there))));
-        let rendered = render_sidecar(&index.sidecar(&id).unwrap(), None, &Program::default());
+        let rendered = render_sidecar(
+            &index.sidecar(&id).unwrap(),
+            None,
+            &DataplaneFeatures::default(),
+        );
         let listener = &of_type(&rendered.parts, TypeUrl::Listener)["outbound:127.0.0.1:33033"];
         let filter = &listener["filterChains"][0]["filters"][0]["name"];
         let name = filter.as_str().unwrap().rsplit_once('.');

@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::process::Command;
 
-use torii_render::Parts;
+use torii_render::XdsSnapshot;
 
 use crate::support::{bootstrap, envoy, golden_inputs, golden_resources, rendered, resources};
 
 /// Asks Envoy to validate a configuration.
-pub(crate) fn assert_accepted(envoy: &Path, what: &str, parts: &Parts) {
+pub(crate) fn assert_accepted(envoy: &Path, what: &str, parts: &XdsSnapshot) {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("bootstrap.json");
     std::fs::write(&file, bootstrap(parts).to_string()).unwrap();

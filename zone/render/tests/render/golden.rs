@@ -6,12 +6,12 @@ use std::fmt::Write as _;
 
 use serde_json::{Map, Value, json};
 
-use torii_render::{ConfigDocument, PrivateKeys, Rendered};
+use torii_render::{ConfigDocument, RedactionMode, Rendered};
 
 use crate::support::{golden_inputs, golden_resources, lines, rendered};
 
 fn shown(rendered: &Rendered, shows: &str) -> Value {
-    let document = ConfigDocument::of(&rendered.parts, PrivateKeys::Masked).unwrap();
+    let document = ConfigDocument::of(&rendered.parts, RedactionMode::Masked).unwrap();
     let mut shown = Map::new();
     for word in shows.split_whitespace() {
         let value = match word {

@@ -9,13 +9,13 @@
 
 mod client;
 mod conformance;
+mod ecds;
 mod egress;
 mod envoy;
 mod golden;
 mod home;
 mod hostile;
 mod ingress;
-mod lasting;
 mod long;
 mod names;
 mod policies;

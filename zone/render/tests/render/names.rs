@@ -4,7 +4,7 @@ use std::net::Ipv6Addr;
 
 use serde_json::{Value, json};
 
-use torii_render::{Program, Rendered, Resolver, TypeUrl};
+use torii_render::{DataplaneFeatures, DnsMode, Rendered, TypeUrl};
 
 use crate::sidecar::rendered_for;
 use crate::support::{self, of_type};
@@ -48,14 +48,14 @@ name: torii-address-ranges
 config: '[{"network":"240.0.0.0/8"},{"network":"fd00:240::/64"}]'
 "#;
 
-fn socket() -> Program {
-    Program {
-        resolver: Some(Resolver::Socket("/w/kuma-mesh-metric-config.sock".into())),
-        ..Program::default()
+fn socket() -> DataplaneFeatures {
+    DataplaneFeatures {
+        resolver: Some(DnsMode::Socket("/w/kuma-mesh-metric-config.sock".into())),
+        ..DataplaneFeatures::default()
     }
 }
 
-fn clean(program: &Program, documents: &[&str]) -> Rendered {
+fn clean(program: &DataplaneFeatures, documents: &[&str]) -> Rendered {
     let rendered = rendered_for(program, documents);
     assert_eq!(
         (rendered.errors.len(), rendered.notes.len()),
@@ -253,11 +253,11 @@ fn envoy_takes_all_of_it_for_every_program() {
         "name: default\nnetworking: {outbound: {passthrough: false}}\n",
         1,
     );
-    let port = Program {
-        resolver: Some(Resolver::Port(15_054)),
-        ..Program::default()
+    let port = DataplaneFeatures {
+        resolver: Some(DnsMode::Port(15_054)),
+        ..DataplaneFeatures::default()
     };
-    for program in [socket(), port, Program::default()] {
+    for program in [socket(), port, DataplaneFeatures::default()] {
         for documents in [
             &[WEB, many.as_str()][..],
             &[both.as_str(), closed.as_str()],

@@ -6,8 +6,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use torii_mesh::{Index, ProxyId};
-use torii_render::{PartError, Parts, Program, Rendered, render_gateway, render_sidecar};
-use torii_resource::policy::Side;
+use torii_render::{
+    DataplaneFeatures, Rendered, XdsResourceError, XdsSnapshot, render_gateway, render_sidecar,
+};
+use torii_resource::policy::AttachmentPoint;
 use torii_resource::registry::KINDS;
 use torii_resource::{Resource, ResourceKey, Stamp, defaults};
 
@@ -78,12 +80,12 @@ destinations: [{match: {kuma.io/service: '*'}}]",
 ];
 
 /// The proxies on which a policy that governs this shows.
-fn proxies(side: Side) -> &'static [&'static str] {
+fn proxies(side: AttachmentPoint) -> &'static [&'static str] {
     match side {
-        Side::Listener | Side::Gateway => &["gateway"],
-        Side::Sidecar => &["server", "backend"],
-        Side::Client => &["client", "redirected"],
-        Side::External => &["gateway", "client", "redirected"],
+        AttachmentPoint::Listener | AttachmentPoint::Gateway => &["gateway"],
+        AttachmentPoint::Sidecar => &["server", "backend"],
+        AttachmentPoint::Client => &["client", "redirected"],
+        AttachmentPoint::External => &["gateway", "client", "redirected"],
     }
 }
 
@@ -108,7 +110,7 @@ fn rendered(index: &Index, name: &str) -> Option<Rendered> {
         Some(render_sidecar(
             &index.sidecar(&id(name))?,
             None,
-            &Program::default(),
+            &DataplaneFeatures::default(),
         ))
     };
     gateway.or_else(sidecar)
@@ -117,14 +119,14 @@ fn rendered(index: &Index, name: &str) -> Option<Rendered> {
 /// Whether what is rendered says anything about a resource.
 fn speaks_of(rendered: &Rendered, key: &ResourceKey) -> bool {
     let mut faults = rendered.errors.iter().chain(&rendered.notes);
-    faults.any(|fault: &PartError| fault.resource == *key)
+    faults.any(|fault: &XdsResourceError| fault.resource == *key)
 }
 
 /// The names of the proxies that a policy changes, or that say why not.
 fn concerned(backend: &str, policy: &Arc<Resource>) -> BTreeSet<&'static str> {
     let mut index = site(backend);
     let all = ["gateway", "client", "redirected", "server", "backend"];
-    let before: BTreeMap<&str, Parts> = all
+    let before: BTreeMap<&str, XdsSnapshot> = all
         .into_iter()
         .filter_map(|name| Some((name, rendered(&index, name)?.parts)))
         .collect();

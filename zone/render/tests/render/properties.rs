@@ -11,8 +11,8 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use proptest::prelude::*;
 
-use torii_mesh::{Index, ProxyId, Touched};
-use torii_render::{Part, Rendered, Renderer, TypeUrl, render_gateway};
+use torii_mesh::{AffectedProxies, Index, ProxyId};
+use torii_render::{Rendered, Renderer, TypeUrl, XdsResource, render_gateway};
 use torii_resource::format::universal;
 use torii_resource::{Resource, ResourceKey, Revision, Stamp};
 
@@ -183,7 +183,7 @@ fn differing(
 }
 
 fn assert_covers(
-    touched: &Touched,
+    touched: &AffectedProxies,
     before: &BTreeMap<ProxyId, Rendered>,
     after: &BTreeMap<ProxyId, Rendered>,
 ) {
@@ -218,7 +218,7 @@ fn beginning() -> Index {
 }
 
 /// Everything about the parts, in order: `Parts` compare by version only.
-fn parts(rendered: &Rendered) -> Vec<(TypeUrl, &Part)> {
+fn parts(rendered: &Rendered) -> Vec<(TypeUrl, &XdsResource)> {
     let parts = rendered.parts.iter();
     parts.map(|(of, part)| (of, &**part)).collect()
 }

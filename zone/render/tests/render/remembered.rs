@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use torii_mesh::{Index, ProxyId};
-use torii_render::{Part, Program, Rendered, Resolver, SidecarRenderer, TypeUrl};
+use torii_render::{DataplaneFeatures, DnsMode, Rendered, SidecarRenderer, TypeUrl, XdsResource};
 
 use crate::support::{self, changes};
 
@@ -58,9 +58,9 @@ impl Client {
             name: "kong".to_owned(),
         };
         let view = self.index.sidecar(&id).unwrap();
-        let program = Program {
-            resolver: Some(Resolver::Port(15_053)),
-            ..Program::default()
+        let program = DataplaneFeatures {
+            resolver: Some(DnsMode::Port(15_053)),
+            ..DataplaneFeatures::default()
         };
         self.renderer.render(view, None, program)
     }
@@ -75,7 +75,7 @@ fn instance(service: usize, port: u16, protocol: &str) -> String {
 
 /// The parts of `after` that are not the very same ones as before.
 fn made(before: &Rendered, after: &Rendered) -> Vec<(TypeUrl, String)> {
-    let is_known = |of, part: &Arc<Part>| {
+    let is_known = |of, part: &Arc<XdsResource>| {
         let before = before.parts.get(of, &part.name);
         before.is_some_and(|before| Arc::ptr_eq(before, part))
     };

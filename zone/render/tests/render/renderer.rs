@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use torii_mesh::{Index, ProxyId};
 use torii_proto::torii::status::v1::Severity;
-use torii_render::last_good::is_needed;
+use torii_render::last_known_good::is_needed;
 use torii_render::{
-    GatewayRequest, Parts, Rendered, Renderer, RequestOutcome, TypeUrl, explain, render_gateway,
+    GatewayRequest, Rendered, Renderer, RequestOutcome, TypeUrl, XdsSnapshot, explain,
+    render_gateway,
 };
 use torii_resource::{Resource, ResourceKey};
 
@@ -186,7 +187,7 @@ selectors: [{match: {kuma.io/service: gw}}]
 conf: {listeners: [{port: 80, protocol: HTTP, tags: {new: 'yes'}}, {port: 81, protocol: HTTP, tags: {other: 'yes'}}]}",
     );
     let after = world.render().parts;
-    let table = |parts: &Parts| parts.get(ROUTE, "gw:HTTP:80:*").unwrap().clone();
+    let table = |parts: &XdsSnapshot| parts.get(ROUTE, "gw:HTTP:80:*").unwrap().clone();
     assert_ne!(table(&before).clusters, table(&after).clusters);
 }
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use torii_mesh::{Index, ProxyId};
-use torii_render::{Program, Rendered, TypeUrl, render_sidecar};
+use torii_render::{DataplaneFeatures, Rendered, TypeUrl, render_sidecar};
 
 use crate::support::{changes, lines, of_type, resources};
 
@@ -58,15 +58,15 @@ fn inbound(protocol: &str) -> String {
 
 /// Renders what the proxy of the first Dataplane gets.
 pub(crate) fn rendered(documents: &[&str]) -> Rendered {
-    let program = Program {
+    let program = DataplaneFeatures {
         log_pipe: Some("/tmp/log.sock".into()),
-        ..Program::default()
+        ..DataplaneFeatures::default()
     };
     rendered_for(&program, documents)
 }
 
 /// Renders the same with this data plane program.
-pub(crate) fn rendered_for(program: &Program, documents: &[&str]) -> Rendered {
+pub(crate) fn rendered_for(program: &DataplaneFeatures, documents: &[&str]) -> Rendered {
     let (all, unknown) = resources(&documents.join("\n---\n"));
     assert!(unknown.is_empty(), "{unknown:?}");
     let mut keys = all.iter().map(|one| &one.key);

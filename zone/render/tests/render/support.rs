@@ -1,7 +1,6 @@
 //! From YAML to what is rendered, and from parts to JSON.
 
-#[path = "../shared/static_envoy.rs"]
-mod static_envoy;
+use torii_testing::static_envoy;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use torii_mesh::{Index, ProxyId};
 use torii_proto::descriptor;
-use torii_render::{PartError, Parts, Rendered, TypeUrl, render_gateway};
+use torii_render::{Rendered, TypeUrl, XdsResourceError, XdsSnapshot, render_gateway};
 use torii_resource::format::universal;
 use torii_resource::{Resource, ResourceKey, Revision, Stamp};
 
@@ -71,7 +70,7 @@ pub(crate) fn rendered(resources: &[Arc<Resource>], proxy: &str) -> Rendered {
 }
 
 /// All resources of one type by name.
-pub(crate) fn of_type(parts: &Parts, of: TypeUrl) -> Map<String, Value> {
+pub(crate) fn of_type(parts: &XdsSnapshot, of: TypeUrl) -> Map<String, Value> {
     let of_type = parts.of_type(of).map(|part| {
         let json = descriptor::to_json(of.as_str(), &part.body).unwrap();
         (part.name.clone(), json)
@@ -80,12 +79,12 @@ pub(crate) fn of_type(parts: &Parts, of: TypeUrl) -> Map<String, Value> {
 }
 
 /// Errors or notes, a line each.
-pub(crate) fn lines(errors: &[PartError]) -> Vec<String> {
+pub(crate) fn lines(errors: &[XdsResourceError]) -> Vec<String> {
     errors.iter().map(ToString::to_string).collect()
 }
 
 /// A static bootstrap with the same listeners, routes, clusters, endpoints and secrets.
-pub(crate) fn bootstrap(parts: &Parts) -> Value {
+pub(crate) fn bootstrap(parts: &XdsSnapshot) -> Value {
     let mut secrets = of_type(parts, TypeUrl::Secret);
     secrets.values_mut().for_each(readable);
     let all = Static {

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use torii_proto::descriptor;
 use torii_proto::envoy::config::core::v3::TransportSocket;
 use torii_render::tls::{
-    CaBundle, CertificateSource, ExternalTls, KeyType, Pem, SecretName, SecretText,
+    CaBundle, CertificateSource, ExternalTls, KeyType, Pem, SecretName, SecretString,
     ServerCertificate, context, secret,
 };
-use torii_render::{Part, TypeUrl};
+use torii_render::{TypeUrl, XdsResource};
 use torii_resource::kinds;
 use torii_resource::tags::Tags;
 
@@ -44,7 +44,7 @@ fn kumas_own_secret_becomes_the_same_secret() {
     assert_eq!(written(&part), expected["Secrets"]["Resources"][&part.name]);
 }
 
-fn written(part: &Part) -> Value {
+fn written(part: &XdsResource) -> Value {
     descriptor::to_json(TypeUrl::Secret.as_str(), &part.body).unwrap()
 }
 
@@ -182,7 +182,7 @@ fn envoy_takes_every_context() {
         secret::identity(
             "m",
             &text("prime256v1.crt"),
-            &SecretText::new(text("prime256v1.key")),
+            &SecretString::new(text("prime256v1.key")),
         ),
         secret::ca("m", &bundle),
         secret::ca_of_all_meshes([&bundle], &bundle),

@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::json;
 
 use torii_mesh::{Index, ProxyId};
-use torii_render::tls::SecretText;
+use torii_render::tls::SecretString;
 use torii_render::{ProxyIdentity, Rendered, TypeUrl, render_ingress};
 
 use crate::support::{bootstrap, changes, envoy, lines, of_type, resources};
@@ -36,7 +36,7 @@ fn rendered(zone: &str, name: &str, documents: &[&str]) -> Rendered {
     index.apply(changes(&resources));
     let identity = ProxyIdentity {
         chain: include_str!("../tls/rsa-2048.crt").to_owned(),
-        key: SecretText::new(include_str!("../tls/rsa-2048.key")),
+        key: SecretString::new(include_str!("../tls/rsa-2048.key")),
     };
     let view = index.ingress(&ProxyId::ingress(name)).unwrap();
     render_ingress(&view, Some(&identity))

@@ -56,7 +56,7 @@ fn with_tag(tag: &str, values: &[&str]) -> DataplaneClaims {
 #[test]
 fn every_value_of_the_proxy_must_be_allowed_by_the_token() {
     let check = |claims: &DataplaneClaims| {
-        claims.check("default", "web-1", &TextMap::default(), &dataplane())
+        claims.check("default", "web-1", &CompactMap::default(), &dataplane())
     };
     assert_eq!(check(&DataplaneClaims::default()), Ok(()));
     assert_eq!(
@@ -109,7 +109,7 @@ fn a_gateways_tags_are_checked_too() {
         ..Dataplane::default()
     };
     let check =
-        |claims: DataplaneClaims| claims.check("default", "gw", &TextMap::default(), &gateway);
+        |claims: DataplaneClaims| claims.check("default", "gw", &CompactMap::default(), &gateway);
     assert_eq!(check(with_tag("kuma.io/service", &["edge"])), Ok(()));
     assert!(check(with_tag("kuma.io/service", &["web"])).is_err());
 }
@@ -117,7 +117,7 @@ fn a_gateways_tags_are_checked_too() {
 #[test]
 fn name_mesh_type_and_workload_must_fit_where_the_token_has_them() {
     let base = DataplaneClaims::default();
-    let labels = TextMap::from_iter([("kuma.io/workload", "shop")]);
+    let labels = CompactMap::from_iter([("kuma.io/workload", "shop")]);
     let check = |claims: &DataplaneClaims| {
         claims
             .check("default", "web-1", &labels, &dataplane())

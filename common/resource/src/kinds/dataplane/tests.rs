@@ -5,7 +5,7 @@ use torii_proto::kuma::mesh::v1alpha1::Dataplane as Spec;
 use super::Dataplane;
 use crate::format::universal;
 use crate::kind::{AdmissionContext, Kind as _, Mode};
-use crate::kinds::checks::{kuma, kuma_fields, strict_fields};
+use crate::kinds::test_util::{kuma, kuma_fields, strict_fields};
 
 const NONE: [&str; 0] = [];
 

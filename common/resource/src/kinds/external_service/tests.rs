@@ -1,6 +1,6 @@
 //! Rules of policies §4.2.
 
-use crate::kinds::checks::{kuma, kuma_fields, strict, strict_fields};
+use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
 fn service(networking: &str, tags: &str) -> String {
     format!("type: ExternalService\nname: e\nnetworking: {networking}\ntags: {tags}")

@@ -6,7 +6,7 @@ use prost_types::value::Kind;
 use prost_types::{Struct, Value};
 use torii_proto::kuma::mesh::v1alpha1::MetricsBackend;
 
-use crate::format::open;
+use crate::format::proto_struct;
 use crate::re2;
 use crate::tags::SERVICE;
 use crate::violation::Violations;
@@ -43,20 +43,20 @@ struct Conf<'a> {
 }
 
 fn read(conf: Option<&Struct>) -> Result<Conf<'_>, String> {
-    let tls = open::object(conf, "tls")?;
-    let mode = match open::text(tls, "mode")? {
+    let tls = proto_struct::object(conf, "tls")?;
+    let mode = match proto_struct::text(tls, "mode")? {
         "" => MODE_MTLS,
         mode if MODES.contains(&mode) => mode,
         _ => return Err(format!("tls.mode: must be one of {}", MODES.join(", "))),
     };
-    let tags = open::object(conf, "tags")?;
+    let tags = proto_struct::object(conf, "tags")?;
     for key in tags.iter().flat_map(|tags| tags.fields.keys()) {
-        open::text(tags, key)?;
+        proto_struct::text(tags, key)?;
     }
     Ok(Conf {
-        port: open::unsigned(conf, "port")?,
-        path: open::text(conf, "path")?,
-        skip_mtls: open::boolean(conf, "skipMTLS")?,
+        port: proto_struct::unsigned(conf, "port")?,
+        path: proto_struct::text(conf, "path")?,
+        skip_mtls: proto_struct::boolean(conf, "skipMTLS")?,
         tls: tls.map(|_| mode),
         has_tags: tags.is_some_and(|tags| !tags.fields.is_empty()),
     })
@@ -66,8 +66,8 @@ pub(super) fn check(path: &str, backend: &MetricsBackend, violations: &mut Viola
     let conf = backend.conf.as_ref();
     let (read, aggregate, envoy) = match (
         read(conf),
-        open::objects(conf, "aggregate"),
-        open::object(conf, "envoy"),
+        proto_struct::objects(conf, "aggregate"),
+        proto_struct::object(conf, "envoy"),
     ) {
         (Ok(read), Ok(aggregate), Ok(envoy)) => (read, aggregate, envoy),
         (Err(reason), ..) | (_, Err(reason), _) | (.., Err(reason)) => {
@@ -86,7 +86,7 @@ pub(super) fn check(path: &str, backend: &MetricsBackend, violations: &mut Viola
         );
         return;
     }
-    match open::text(envoy, "filterRegex") {
+    match proto_struct::text(envoy, "filterRegex") {
         Err(reason) => {
             violations.add(path, format!("envoy.{reason}"));
             return;
@@ -103,7 +103,7 @@ pub(super) fn check(path: &str, backend: &MetricsBackend, violations: &mut Viola
     }
     let mut seen = BTreeSet::new();
     for (index, entry) in aggregate.iter().enumerate() {
-        match open::text(Some(entry), "name") {
+        match proto_struct::text(Some(entry), "name") {
             Err(reason) => violations.add(path, format!("aggregate[{index}].{reason}")),
             Ok(name) if !seen.insert(name) => violations.add(
                 format!("{path}.aggregate[{index}].name"),

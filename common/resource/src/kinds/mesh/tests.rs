@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::Mesh;
 use crate::format::{proto_json, universal};
 use crate::kind::{AdmissionContext, Kind as _, Mode};
-use crate::kinds::checks::{kuma, kuma_fields, strict};
+use crate::kinds::test_util::{kuma, kuma_fields, strict};
 use crate::registry;
 
 const NONE: [&str; 0] = [];

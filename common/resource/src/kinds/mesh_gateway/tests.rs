@@ -1,6 +1,6 @@
 //! Rules of resources §3.8 and §3.12.
 
-use crate::kinds::checks::{kuma, kuma_fields, strict, strict_fields};
+use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
 const HEAD: &str = "type: MeshGateway\nname: edge\nselectors: [{match: {kuma.io/service: edge}}]\n";
 

@@ -4,8 +4,8 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::{
     HeaderFilter, header_filter,
 };
 
-use super::strict::MAX_TEXT;
-use crate::rules::{CANNOT_BE_EMPTY, is_header_name};
+use super::validate_strict::MAX_TEXT;
+use crate::validation::{CANNOT_BE_EMPTY, is_header_name};
 use crate::violation::Violations;
 
 /// Direction of the headers.

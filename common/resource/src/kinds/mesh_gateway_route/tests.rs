@@ -1,6 +1,6 @@
 //! Rules of resources §3.9 and §3.12.
 
-use crate::kinds::checks::{kuma, strict, strict_fields, warned_fields};
+use crate::kinds::test_util::{kuma, strict, strict_fields, warned_fields};
 
 const HEAD: &str =
     "type: MeshGatewayRoute\nname: r\nselectors: [{match: {kuma.io/service: edge}}]\n";

@@ -1,6 +1,6 @@
 //! Rules of policies §4.5.
 
-use crate::kinds::checks::{kuma, kuma_fields, strict, strict_fields};
+use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
 const HEAD: &str =
     "type: ProxyTemplate\nname: t\nselectors: [{match: {kuma.io/service: edge}}]\nconf:\n";

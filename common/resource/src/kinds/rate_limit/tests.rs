@@ -3,7 +3,7 @@
 use torii_proto::kuma::mesh::v1alpha1::{RateLimit as Spec, Selector};
 
 use crate::kinds::RateLimit;
-use crate::kinds::checks::{kuma, kuma_fields, strict, strict_fields};
+use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
 fn conf(conf: &str) -> String {
     format!(

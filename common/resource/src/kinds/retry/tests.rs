@@ -1,6 +1,6 @@
 //! Rules of policies §4.7 and gateway-xds §11.2.
 
-use crate::kinds::checks::{kuma, kuma_fields, strict, strict_fields};
+use crate::kinds::test_util::{kuma, kuma_fields, strict, strict_fields};
 
 fn conf(conf: &str) -> String {
     format!(

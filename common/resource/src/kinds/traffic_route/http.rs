@@ -8,8 +8,8 @@ use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::modify::{
 };
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::{Match, Modify};
 
-use super::rules::check_target;
-use crate::rules::CANNOT_BE_EMPTY;
+use super::validate::check_target;
+use crate::validation::CANNOT_BE_EMPTY;
 use crate::violation::Violations;
 
 pub(super) fn check(path: &str, http: &Http, violations: &mut Violations) {

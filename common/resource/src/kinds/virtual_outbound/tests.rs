@@ -1,7 +1,7 @@
 //! Rules of policies §4.13.
 
-use crate::kinds::NoName;
-use crate::kinds::checks::{kuma, kuma_fields, strict};
+use crate::kinds::HostnameError;
+use crate::kinds::test_util::{kuma, kuma_fields, strict};
 
 fn conf(conf: &str) -> String {
     format!("type: VirtualOutbound\nname: v\nselectors: [{{match: {{v: '*'}}}}]\n{conf}")
@@ -125,15 +125,15 @@ fn a_name_is_made_of_the_tags_that_its_parameters_are() {
     // Without the tag of a parameter there is no name.
     let plain = tags(&[("kuma.io/service", "web"), ("port", "81")]);
     let (_, none) = VirtualOutbound::name(&spec, &plain).unwrap();
-    assert_eq!(none, Err(NoName::NoTag("version".to_owned())));
+    assert_eq!(none, Err(HostnameError::NoTag("version".to_owned())));
     // What Kuma may know, and what is no port.
     for (host, port, reason) in [
         (
             "{{.service | lower}}",
             "80",
-            NoName::Template("{{.service | lower}}".to_owned()),
+            HostnameError::Template("{{.service | lower}}".to_owned()),
         ),
-        ("a", "{{.service}}", NoName::Port("web".to_owned())),
+        ("a", "{{.service}}", HostnameError::Port("web".to_owned())),
     ] {
         let mut other = spec.clone();
         let conf = other.conf.as_mut().unwrap();

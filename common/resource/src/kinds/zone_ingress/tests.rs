@@ -1,6 +1,6 @@
 //! Rules of resources §3.6.
 
-use crate::kinds::checks::{kuma, kuma_fields, strict_fields};
+use crate::kinds::test_util::{kuma, kuma_fields, strict_fields};
 
 const NONE: [&str; 0] = [];
 

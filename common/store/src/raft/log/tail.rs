@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::codec;
+use crate::disk::codec;
 use crate::disk::{DiskWrite, Slot};
-use crate::raft::durable::Durable;
+use crate::raft::flush_progress::FlushProgress;
 use crate::raft::log::size;
 use crate::raft::types::{Entry, LogId, Vote};
 
@@ -29,7 +29,7 @@ pub(super) struct Tail {
     /// The newest entries, without holes.
     pub(super) cached: BTreeMap<u64, Entry>,
     pub(super) cached_bytes: usize,
-    pub(super) durable: Durable,
+    pub(super) durable: FlushProgress,
     /// Newest value for [`Slot::Synced`].
     pub(super) synced: u64,
 }

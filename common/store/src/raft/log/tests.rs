@@ -5,8 +5,8 @@ use openraft::storage::RaftLogStorageExt;
 use openraft::{CommittedLeaderId, Membership};
 use tempfile::TempDir;
 
-use crate::files::SystemFolder;
-use crate::keys::StoreKeys;
+use crate::disk::encryption::StoreKeys;
+use crate::disk::fs::OsDir;
 use crate::raft::log::tail::{CACHE_BYTES_ALONE, EARLY_BYTES};
 use crate::raft::types::{Payload, Peer, Sealed};
 
@@ -60,8 +60,8 @@ fn open(found: &LogScan) -> (TempDir, Arc<TestDisk>, LogStore) {
     let folder = tempfile::tempdir().unwrap();
     let disk = Arc::new(TestDisk::default());
     let (writer, _thread) = DiskWriter::start(disk.clone()).unwrap();
-    let (snapshots, _) = SnapshotFolder::open(
-        Arc::new(SystemFolder::new(folder.path())),
+    let (snapshots, _) = SnapshotStore::open(
+        Arc::new(OsDir::new(folder.path())),
         None,
         StoreKeys::generate(),
     )

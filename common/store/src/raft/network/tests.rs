@@ -10,9 +10,9 @@ use tonic::{Request, Response, Status, Streaming};
 use torii_proto::torii::peer::v1 as pb;
 use torii_proto::torii::peer::v1::raft_peer_server::{RaftPeer, RaftPeerServer};
 
-use crate::config::Timing;
-use crate::members::Member;
-use crate::peer::transport::PeerTransport;
+use crate::cluster::members::Member;
+use crate::cluster::peer::transport::PeerTransport;
+use crate::config::RaftTimeouts;
 
 use super::*;
 
@@ -40,9 +40,9 @@ impl RaftPeer for Willing {
         &self,
         request: Request<pb::RaftRequest>,
     ) -> Result<Response<pb::RaftReply>, Status> {
-        match PeerCall::from_bytes(&request.into_inner().payload).unwrap() {
-            PeerCall::Append(payload) => Ok(Response::new(self.append(&payload))),
-            PeerCall::Recall(_) => {
+        match PeerRpc::from_bytes(&request.into_inner().payload).unwrap() {
+            PeerRpc::Append(payload) => Ok(Response::new(self.append(&payload))),
+            PeerRpc::Recall(_) => {
                 self.0.send(()).unwrap();
                 Err(Status::unimplemented(""))
             }
@@ -65,7 +65,7 @@ impl RaftPeer for Willing {
 
 /// A network to one peer, of a node whose log is durable up to index 4 and which counts an append of index 5 early.
 async fn network() -> (
-    Durable,
+    FlushProgress,
     PeerNetwork,
     tokio::sync::mpsc::UnboundedReceiver<()>,
 ) {
@@ -76,14 +76,14 @@ async fn network() -> (
     let server = Server::builder().add_service(service);
     tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
     let member = Member::new("peer", &address.to_string());
-    let durable = Durable::new(5);
+    let durable = FlushProgress::new(5);
     let mut network = Network {
         this: 1,
         promises: Arc::default(),
         peers: Arc::new(Peers::new(
             Some(PeerTransport::plaintext()),
             vec![member.clone()],
-            &Timing::default(),
+            &RaftTimeouts::default(),
         )),
         durable: durable.clone(),
         longest_stall: Duration::from_secs(3600),

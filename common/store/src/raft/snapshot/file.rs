@@ -7,14 +7,14 @@ use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
-use crate::files::{AsyncFile, StoreFolder};
+use crate::disk::fs::{AsyncFile, StoreDir};
 
 /// A snapshot that is read for, or written by, a peer.
 #[derive(Debug)]
 pub(crate) struct SnapshotFile {
     pub(super) file: AsyncFile,
     pub(super) name: String,
-    pub(super) folder: Arc<dyn StoreFolder>,
+    pub(super) folder: Arc<dyn StoreDir>,
 }
 
 impl SnapshotFile {

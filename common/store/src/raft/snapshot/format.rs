@@ -11,17 +11,17 @@ use lz4_flex::frame::{FrameDecoder, FrameEncoder};
 use serde::{Deserialize, Serialize};
 use torii_resource::{Resource, Revision};
 
-use crate::audit::Trail;
-use crate::codec;
-use crate::digest::Digest;
-use crate::failpoint;
-use crate::feed::KeptBatches;
-use crate::files::{File, StoreFolder};
-use crate::keys::StoreKeys;
-use crate::raft::snapshot::parts::{invalid, read_part, write_part};
-use crate::raft::snapshot::sealed::{Opening, Sealing};
+use crate::disk::codec;
+use crate::disk::encryption::StoreKeys;
+use crate::disk::fs::{File, StoreDir};
+use crate::raft::snapshot::encrypted::{DecryptingReader, EncryptingWriter};
+use crate::raft::snapshot::framing::{invalid, read_part, write_part};
 use crate::raft::types::SnapshotMeta;
+use crate::sim::failpoint;
+use crate::state::audit::AuditLog;
+use crate::state::digest::Digest;
 use crate::state::{Staged, State};
+use crate::watch::RetainedBatches;
 
 const MAGIC: &[u8; 8] = b"TORIISN4";
 
@@ -31,7 +31,7 @@ pub(crate) struct Saved {
     /// The replicated state.
     pub(crate) state: State,
     /// The batches that led to it, as far as they are kept.
-    pub(crate) history: KeptBatches,
+    pub(crate) history: RetainedBatches,
 }
 
 /// Table of contents, in front of the other parts.
@@ -80,7 +80,7 @@ impl Contents {
 /// # Errors
 /// When the disk refuses.
 pub(super) fn write(
-    folder: &dyn StoreFolder,
+    folder: &dyn StoreDir,
     name: &str,
     meta: &SnapshotMeta,
     saved: &Saved,
@@ -95,7 +95,7 @@ pub(super) fn write(
     };
     output.write_all(MAGIC)?;
     write_part(&mut output, meta)?;
-    let sealing = Sealing::new(&mut output, keys, &stream(meta)?);
+    let sealing = EncryptingWriter::new(&mut output, keys, &stream(meta)?);
     let mut frame = FrameEncoder::new(sealing);
     write_parts(&mut frame, saved)?;
     failpoint::reach("snapshot-write");
@@ -154,12 +154,12 @@ fn stream(meta: &SnapshotMeta) -> io::Result<Vec<u8>> {
 /// # Errors
 /// `InvalidData` when it is damaged.
 pub(super) fn load(
-    folder: &dyn StoreFolder,
+    folder: &dyn StoreDir,
     name: &str,
     keys: &StoreKeys,
 ) -> io::Result<(SnapshotMeta, Saved)> {
     let (meta, input) = open(folder, name)?;
-    let mut frame = FrameDecoder::new(Opening::new(input, keys, &stream(&meta)?));
+    let mut frame = FrameDecoder::new(DecryptingReader::new(input, keys, &stream(&meta)?));
     Ok((meta, read_parts(&mut frame)?))
 }
 
@@ -168,7 +168,7 @@ pub(super) fn load(
 /// # Errors
 /// `InvalidData` when it is damaged.
 pub(super) fn open(
-    folder: &dyn StoreFolder,
+    folder: &dyn StoreDir,
     name: &str,
 ) -> io::Result<(SnapshotMeta, impl Read + use<>)> {
     let mut input = BufReader::new(folder.open(name)?);
@@ -184,7 +184,7 @@ fn read_parts(input: &mut impl Read) -> io::Result<Saved> {
         revision: contents.revision,
         epoch: contents.epoch,
         marks: contents.marks.into_iter().collect(),
-        trail: Trail::starting_at(contents.audited_before),
+        trail: AuditLog::starting_at(contents.audited_before),
         ..State::default()
     };
     for _ in 0..contents.resources {
@@ -212,7 +212,7 @@ fn read_parts(input: &mut impl Read) -> io::Result<Saved> {
     if state.digest() != contents.digest {
         return Err(invalid("the snapshot does not hold what was put into it"));
     }
-    let mut history = KeptBatches::default();
+    let mut history = RetainedBatches::default();
     for _ in 0..contents.batches {
         history.recent.push(Arc::new(read_part(input)?));
     }
@@ -260,7 +260,7 @@ fn verify(input: &mut BufReader<File>) -> io::Result<u64> {
 /// Stops before the disk is full: the log's part of this node could not go on with a full one.
 struct Sparing<'a> {
     file: File,
-    folder: &'a dyn StoreFolder,
+    folder: &'a dyn StoreDir,
 }
 
 impl Write for Sparing<'_> {

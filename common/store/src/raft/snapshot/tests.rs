@@ -6,18 +6,18 @@ use torii_resource::{Resource, ResourceKey, Revision, Stamp};
 
 use std::path::Path;
 
-use crate::feed::{Batch, KeptBatches};
-use crate::files::SystemFolder;
+use crate::disk::fs::OsDir;
 use crate::state::State;
+use crate::watch::{Batch, RetainedBatches};
 
 use super::*;
 
 fn open(
     folder: &Path,
     purged: Option<LogId>,
-) -> io::Result<(SnapshotFolder, Option<(SnapshotMeta, Saved)>)> {
-    SnapshotFolder::open(
-        Arc::new(SystemFolder::new(folder)),
+) -> io::Result<(SnapshotStore, Option<(SnapshotMeta, Saved)>)> {
+    SnapshotStore::open(
+        Arc::new(OsDir::new(folder)),
         purged,
         StoreKeys::from_secret([7; 32]),
     )
@@ -50,8 +50,8 @@ fn saved(resources: usize) -> Saved {
         };
         state.resources.put(Arc::new(resource));
     }
-    let once = crate::once::Once::new("once", &[]).unwrap();
-    let committed = crate::command::Committed {
+    let once = crate::state::idempotency::IdempotencyKey::new("once", &[]).unwrap();
+    let committed = crate::state::command::Committed {
         revision: Revision(7),
         outcomes: Vec::new(),
     };
@@ -67,7 +67,7 @@ fn saved(resources: usize) -> Saved {
     };
     Saved {
         state,
-        history: KeptBatches {
+        history: RetainedBatches {
             recent: vec![Arc::new(batch.clone())],
             written: vec![Arc::new(batch)],
             written_since: Some(Revision(3)),
@@ -88,9 +88,9 @@ fn a_saved_snapshot_is_loaded_again() {
 #[test]
 fn a_snapshot_leaves_the_log_its_room_on_the_disk() {
     let folder = tempfile::tempdir().unwrap();
-    let files = SystemFolder::new(folder.path()).sparing(u64::MAX);
+    let files = OsDir::new(folder.path()).sparing(u64::MAX);
     let keys = StoreKeys::from_secret([7; 32]);
-    let (snapshots, _) = SnapshotFolder::open(Arc::new(files), None, keys).unwrap();
+    let (snapshots, _) = SnapshotStore::open(Arc::new(files), None, keys).unwrap();
     let error = snapshots.save(&meta(3), &saved(1000)).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::StorageFull);
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);

@@ -2,7 +2,7 @@
 
 use tonic::Code;
 
-use torii_api::change::{copy, create, create_secret};
+use torii_api::resources::system_change::{copy, create, create_secret};
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::system::v1alpha1::Zone as ZoneSpec;
 use torii_resource::kinds::{Dataplane, Mesh, Secret, Zone};
@@ -14,7 +14,7 @@ use torii_store::backup::{Backup, write_view};
 
 use super::world::{Down, Up, World};
 use crate::restore::{ours, staged};
-use crate::zones::{founded, holdings, homes, upkeep};
+use crate::zones::{founded, holdings, mesh_placement, upkeep};
 
 /// Restores a backup into this state, but for what stays.
 async fn restore(world: &World, backup: Backup) {
@@ -89,13 +89,13 @@ async fn a_zone_that_has_come_since_a_backup_keeps_the_keys_of_its_meshes() {
     let enabled = copy(zone("west", true), Some(&stored("west")));
     let changes = enabled.into_iter().chain([create(zone("east", true))]);
     world.commit(changes.collect()).await;
-    let home = homes::vouched(&view(), "b", "east").unwrap();
+    let home = mesh_placement::vouched(&view(), "b", "east").unwrap();
     world.commit(home.into_iter().collect()).await;
     restore(&world, before).await;
     // Before the zone has told again which proxies it has.
     let (changes, _) = upkeep(&view(), clock::now());
     world.commit(changes).await;
-    assert!(homes::is_home(&view(), "b", "east"));
+    assert!(mesh_placement::is_home(&view(), "b", "east"));
     let west = stored("west").decode::<Zone>().unwrap();
     assert_eq!(west.enabled, Some(false), "as the backup says");
     world.end().await;

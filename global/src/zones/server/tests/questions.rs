@@ -11,7 +11,7 @@ use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
 use torii_proto::torii::status::v1::{Answer, ConfigForm, ConfigQuestion, Question};
 
 use super::world::{World, call};
-use crate::zones::questions::UNANSWERED;
+use crate::zones::query_stream::UNANSWERED;
 
 /// Questions whose askers have gone must not keep a slow zone from those that somebody waits for.
 #[tokio::test]

@@ -9,10 +9,12 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status, Streaming};
 
-use torii_api::change::{create, create_secret};
-use torii_api::{About, TokenKeys};
+use torii_api::resources::system_change::{create, create_secret};
+use torii_api::{ServerInfo, TokenKeys};
 use torii_auth::token::{ZoneClaims, issue};
-use torii_auth::{Family, SigningKey};
+use torii_auth::{SigningKey, TokenFamily};
+use torii_kds::kuma::{MESSAGE_LIMIT, NodeInfo, ZoneInstanceId, request, zone_headers};
+use torii_kds::receiver;
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
 use torii_proto::kuma::system::v1alpha1::Config as ConfigSpec;
@@ -22,19 +24,17 @@ use torii_resource::Resource;
 use torii_resource::kinds::Config;
 use torii_runtime::{ServeOptions, bind, clock, serve_plain};
 use torii_store::{Change, Proposal, Store};
-use torii_sync::kuma::{MESSAGE_LIMIT, NodeInfo, Process, request, zone_headers};
-use torii_sync::receiver;
 
 use crate::cluster::CLUSTER_ID;
-use crate::status::share::SharedStatus;
-use crate::zones::server::{Zones, router};
-use crate::zones::{Encoder, Roster, resync};
+use crate::status::gossip::SharedStatus;
+use crate::zones::server::{KdsServerState, router};
+use crate::zones::{Encoder, ZoneRegistry, resync};
 
 pub(super) static KEY: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::generate().unwrap());
 
 /// A global with its port for zones, and a connection to it.
 pub(super) struct World {
-    pub(super) zones: Zones,
+    pub(super) zones: KdsServerState,
     pub(super) channel: Channel,
     _folder: tempfile::TempDir,
 }
@@ -45,15 +45,15 @@ impl World {
         let config = torii_store::StoreConfig::single("n1", folder.path());
         let store = Store::open(config, None).await.unwrap();
         let stop = CancellationToken::new();
-        let zones = Zones {
+        let zones = KdsServerState {
             store: store.clone(),
             keys: TokenKeys::of(&store),
             shared: SharedStatus::new("n1", stop.clone()),
-            about: Arc::new(About::this_process("n1")),
+            about: Arc::new(ServerInfo::this_process("n1")),
             unauthenticated: Arc::default(),
             encoder: Encoder::default(),
-            roster: Roster::default(),
-            lines: crate::questions::ZoneLines::default(),
+            roster: ZoneRegistry::default(),
+            lines: crate::zone_query::ZoneQueryStreams::default(),
             stop: stop.clone(),
         };
         let listener = bind("127.0.0.1:0".parse().unwrap(), "tests", "--none")
@@ -77,7 +77,7 @@ impl World {
         };
         let changes = vec![
             create(Resource::new::<Config>("", CLUSTER_ID, &config)),
-            create_secret(Family::Zone.signing_key(1), &KEY.to_pem().unwrap()),
+            create_secret(TokenFamily::Zone.signing_key(1), &KEY.to_pem().unwrap()),
         ];
         world.commit(changes).await;
         world
@@ -138,7 +138,7 @@ impl Down {
     pub(super) async fn open_as(
         world: &World,
         type_name: &str,
-        process: Option<&Process>,
+        process: Option<&ZoneInstanceId>,
     ) -> Result<Self, Status> {
         Self::open_with(world, type_name, process, |_| {}).await
     }
@@ -146,7 +146,7 @@ impl Down {
     async fn open_with(
         world: &World,
         type_name: &str,
-        process: Option<&Process>,
+        process: Option<&ZoneInstanceId>,
         change: impl FnOnce(&mut DeltaDiscoveryRequest),
     ) -> Result<Self, Status> {
         let (requests, sent) = mpsc::channel(8);

@@ -3,7 +3,7 @@
 use super::*;
 
 /// A listener with the extension `x`, which sends to `backend`; its route sends to `blue`.
-fn with_extension(revision: u64, content: &str, backend: &str) -> Arc<Desired> {
+fn with_extension(revision: u64, content: &str, backend: &str) -> Arc<DesiredConfig> {
     let mut parts = vec![
         extended(listener("l", "x", &["r"]), &["x"]),
         extension("x", content, &[backend]),

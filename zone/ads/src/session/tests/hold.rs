@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn two_routes(revision: u64, first: &str, second: &str, clusters: &[One]) -> Arc<Desired> {
+fn two_routes(revision: u64, first: &str, second: &str, clusters: &[One]) -> Arc<DesiredConfig> {
     let fixed = [
         listener("l", "", &["r", "s"]),
         route("r", "", &[first]),
@@ -13,7 +13,7 @@ fn two_routes(revision: u64, first: &str, second: &str, clusters: &[One]) -> Arc
 
 /// An Envoy with two routes to `blue`.
 fn started() -> Script {
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&two_routes(
         1,
         "blue",

@@ -90,7 +90,7 @@ fn text(kind: Kind, content: u8) -> String {
     format!("{word}{content}")
 }
 
-fn render(revision: u64, spec: &Spec) -> Arc<Desired> {
+fn render(revision: u64, spec: &Spec) -> Arc<DesiredConfig> {
     let mut parts = Vec::new();
     let mut used = 0;
     let mut sends = |backends: u8| {
@@ -139,7 +139,7 @@ fn render(revision: u64, spec: &Spec) -> Arc<Desired> {
 struct World {
     envoy: Envoy,
     server: Script,
-    desired: Option<Arc<Desired>>,
+    desired: Option<Arc<DesiredConfig>>,
     revision: u64,
     reconnected: bool,
 }
@@ -150,7 +150,7 @@ impl World {
         envoy.reconnect();
         Self {
             envoy,
-            server: Script::new(Dialect::Delta),
+            server: Script::new(XdsVariant::Delta),
             desired: None,
             revision: 0,
             reconnected: false,
@@ -184,7 +184,7 @@ impl World {
             Op::Reconnect => {
                 self.envoy.reconnect();
                 self.reconnected = true;
-                self.server = Script::new(Dialect::Delta);
+                self.server = Script::new(XdsVariant::Delta);
                 if let Some(desired) = &self.desired {
                     self.server.desired(desired);
                 }
@@ -206,7 +206,7 @@ impl World {
             && one
                 .part
                 .as_ref()
-                .is_some_and(|part| !crate::session::gate::warm_with_endpoints(part))
+                .is_some_and(|part| !crate::session::warming::warm_with_endpoints(part))
         {
             (one.active, one.warming) = (true, false);
         }
@@ -232,7 +232,7 @@ impl World {
         let Some(desired) = &self.desired else {
             return Ok(());
         };
-        let good = |part: &Part| !says(part, "bad") && !says(part, "unreadable");
+        let good = |part: &XdsResource| !says(part, "bad") && !says(part, "unreadable");
         let parts = &desired.parts;
         for part in parts.of_type(C).filter(|part| good(part)) {
             let held = self.envoy.clusters.get(&part.name);

@@ -5,7 +5,7 @@ use torii_render::NAMES_TABLE;
 use super::*;
 
 /// A gateway's parts, with the table of names in this version, and with more.
-fn with_names(revision: u64, names: &str, more: &[One]) -> Arc<Desired> {
+fn with_names(revision: u64, names: &str, more: &[One]) -> Arc<DesiredConfig> {
     let old = [
         listener("l", "", &["r"]),
         route("r", "", &["blue"]),

@@ -6,7 +6,7 @@ use torii_proto::envoy::config::core::v3::HealthCheck;
 
 use super::*;
 
-fn with_bad_cluster(revision: u64, content: &str) -> Arc<Desired> {
+fn with_bad_cluster(revision: u64, content: &str) -> Arc<DesiredConfig> {
     let parts = [
         listener("l", "", &["r"]),
         route("r", "", &["blue", "bad", "green"]),
@@ -144,7 +144,7 @@ fn a_rejected_listener_response_loses_no_removal() {
 
 #[test]
 fn a_rejected_secret_or_endpoint_is_quarantined_too() {
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&state(
         1,
         &[cluster("blue", ""), endpoints("blue"), secret("key")],
@@ -166,7 +166,7 @@ fn a_rejected_secret_or_endpoint_is_quarantined_too() {
 
 #[test]
 fn an_empty_response_that_is_rejected_is_not_repeated() {
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&state(1, &[]));
     envoy.subscribe(L, &[]);
     let empty = envoy.only("L");
@@ -181,7 +181,7 @@ fn what_envoy_says_is_shown_without_the_resource_and_never_about_a_secret() {
     let printed = "goo.gle/debugproto \nname: \"blue\"\nconnect_timeout {\n}\n: ";
     let reason = "Proto constraint validation failed";
     for place in [place, ""] {
-        let mut envoy = Script::new(Dialect::Delta);
+        let mut envoy = Script::new(XdsVariant::Delta);
         envoy.desired(&state(1, &[cluster("blue", "")]));
         envoy.subscribe(C, &[]);
         let clusters = envoy.only("C+blue");
@@ -189,7 +189,7 @@ fn what_envoy_says_is_shown_without_the_resource_and_never_about_a_secret() {
         let told = &envoy.standing().rejections[0].message;
         assert_eq!(*told, format!("{place}{reason}"));
     }
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&state(1, &[secret("key")]));
     envoy.subscribe(S, &["key"]);
     let secrets = envoy.only("S+key");
@@ -207,7 +207,7 @@ fn a_resource_that_envoy_prints_is_not_shown_without_a_reason_either() {
         format!("{place}{printed}...(truncated)"),
         format!("{place}{printed}}}\n: wrong, green: {printed}...(truncated)"),
     ] {
-        let mut envoy = Script::new(Dialect::Delta);
+        let mut envoy = Script::new(XdsVariant::Delta);
         envoy.desired(&state(1, &[cluster("blue", "")]));
         envoy.subscribe(C, &[]);
         let clusters = envoy.only("C+blue");
@@ -218,7 +218,7 @@ fn a_resource_that_envoy_prints_is_not_shown_without_a_reason_either() {
 }
 
 /// A listener that writes its log to a file.
-fn logging(revision: u64, file: &str) -> Arc<Desired> {
+fn logging(revision: u64, file: &str) -> Arc<DesiredConfig> {
     let log = AccessLog {
         name: file.to_owned(),
         ..AccessLog::default()
@@ -288,7 +288,7 @@ fn a_cluster_that_is_rejected_with_the_log_of_its_checks_is_served_without() {
         route("r", "", &["blue"]),
         one("blue", &checked),
     ];
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&state(1, &all));
     envoy.subscribe(C, &[]);
     let with_log = envoy.only("C+blue");
@@ -341,7 +341,7 @@ fn an_envoy_that_comes_back_without_its_log_gives_its_old_clusters_up() {
 
     let desired = logging(2, "/nowhere");
     let held = |of, name: &str| desired.parts.get(of, name).unwrap().clone();
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&desired);
     let old = cluster("old", "").1;
     envoy.reconnect(C, &[], &[&held(C, "blue"), &old]);

@@ -3,7 +3,7 @@
 use super::*;
 
 /// A listener with a table for each host: name, content, cluster.
-fn hosts(revision: u64, hosts: &[(&str, &str, &str)]) -> Arc<Desired> {
+fn hosts(revision: u64, hosts: &[(&str, &str, &str)]) -> Arc<DesiredConfig> {
     let mut parts = vec![scoped("l", "")];
     parts.extend(tables(hosts));
     state(revision, &parts)
@@ -22,11 +22,11 @@ fn tables(hosts: &[(&str, &str, &str)]) -> Vec<One> {
 }
 
 /// An Envoy that has this state, with one cluster, `blue`.
-fn started(desired: &Arc<Desired>, tables: &[&str]) -> Script {
-    started_with(Dialect::Delta, desired, tables)
+fn started(desired: &Arc<DesiredConfig>, tables: &[&str]) -> Script {
+    started_with(XdsVariant::Delta, desired, tables)
 }
 
-fn started_with(dialect: Dialect, desired: &Arc<Desired>, tables: &[&str]) -> Script {
+fn started_with(dialect: XdsVariant, desired: &Arc<DesiredConfig>, tables: &[&str]) -> Script {
     let mut envoy = Script::new(dialect);
     envoy.desired(desired);
     for (of, names) in [
@@ -49,7 +49,7 @@ fn started_with(dialect: Dialect, desired: &Arc<Desired>, tables: &[&str]) -> Sc
 #[test]
 fn envoy_gets_all_scopes_when_it_asks_for_none_by_name() {
     let desired = hosts(1, &[("one", "", "blue"), ("two", "", "blue")]);
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&desired);
     envoy.subscribe(C, &[]);
     let clusters = envoy.only("C+blue");
@@ -167,7 +167,7 @@ fn scopes_are_sent_again_to_the_first_listener_after_the_last() {
 #[test]
 fn the_state_of_the_world_has_all_scopes_each_time() {
     let before = hosts(1, &[("one", "", "blue"), ("two", "", "blue")]);
-    let mut envoy = started_with(Dialect::Sotw, &before, &["one", "two"]);
+    let mut envoy = started_with(XdsVariant::Sotw, &before, &["one", "two"]);
     let after = [
         ("one", "", "blue"),
         ("two", "", "blue"),

@@ -13,7 +13,7 @@ fn a_state_that_changes_nothing_is_acknowledged_at_once() {
 
 #[test]
 fn nothing_is_acknowledged_before_envoy_has_asked() {
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&gateway(3, "", "blue", &["blue"]));
     assert_eq!(envoy.standing().acknowledged, Revision::ZERO);
     assert!(envoy.standing().pending);
@@ -21,7 +21,7 @@ fn nothing_is_acknowledged_before_envoy_has_asked() {
 
 #[test]
 fn a_listener_without_its_route_is_not_acknowledged() {
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&gateway(3, "", "blue", &["blue"]));
     for (of, names) in [(C, &[][..]), (E, &["blue"]), (L, &[])] {
         envoy.subscribe(of, names);
@@ -90,7 +90,7 @@ fn a_revision_is_acknowledged_though_newer_ones_keep_coming() {
 
 #[test]
 fn standing_is_reported_only_when_it_changed() {
-    let mut session = Session::new(Dialect::Delta);
+    let mut session = Session::new(XdsVariant::Delta);
     let first = session.handle(SessionEvent::Desired(gateway(1, "", "blue", &["blue"])));
     assert_eq!(first.len(), 1);
     assert!(

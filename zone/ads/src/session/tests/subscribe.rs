@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn runtime_is_answered_at_once_and_alone() {
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&state(
         1,
         &[runtime(), cluster("blue", ""), listener("l", "", &[])],
@@ -15,7 +15,7 @@ fn runtime_is_answered_at_once_and_alone() {
 
 #[test]
 fn a_request_that_comes_before_the_state_is_answered_with_it() {
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.subscribe(T, &["gateway.listeners"]);
     envoy.nothing();
     envoy.desired(&state(1, &[runtime()]));
@@ -24,7 +24,7 @@ fn a_request_that_comes_before_the_state_is_answered_with_it() {
 
 #[test]
 fn endpoints_and_secrets_are_answered_while_everything_else_is_pending() {
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&state(
         1,
         &[cluster("blue", ""), endpoints("blue"), secret("key")],
@@ -45,7 +45,7 @@ fn endpoints_and_secrets_are_answered_while_everything_else_is_pending() {
 
 #[test]
 fn a_subscription_to_what_does_not_exist_is_answered() {
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&state(1, &[]));
     envoy.subscribe(E, &["ghost"]);
     assert_eq!(envoy.words(), ["E-ghost"]);
@@ -59,7 +59,7 @@ fn a_subscription_to_what_does_not_exist_is_answered() {
 fn a_reconnect_with_everything_gets_empty_answers_and_its_endpoints() {
     let desired = gateway(7, "", "blue", &["blue"]);
     let part = |of, name| desired.parts.get(of, name).expect("it is there").as_ref();
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&desired);
     envoy.reconnect(C, &[], &[part(C, "blue")]);
     envoy.reconnect(E, &["blue"], &[part(E, "blue")]);
@@ -77,7 +77,7 @@ fn a_reconnect_with_everything_gets_empty_answers_and_its_endpoints() {
 fn a_reconnect_gets_what_changed_and_loses_what_is_gone_last() {
     let before = gateway(1, "", "blue", &["blue"]);
     let held = |of, name| before.parts.get(of, name).expect("it is there").as_ref();
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&gateway(2, "", "green", &["green"]));
     envoy.reconnect(C, &[], &[held(C, "blue")]);
     let clusters = envoy.only("C+green");
@@ -124,7 +124,7 @@ fn a_stale_nonce_means_nothing() {
 
 #[test]
 fn nonces_count_over_all_types() {
-    let mut envoy = Script::new(Dialect::Delta);
+    let mut envoy = Script::new(XdsVariant::Delta);
     envoy.desired(&gateway(1, "", "blue", &["blue"]));
     envoy.subscribe(C, &[]);
     envoy.subscribe(E, &["blue"]);
@@ -156,7 +156,7 @@ fn what_envoy_unsubscribed_is_not_sent() {
 #[test]
 fn nobody_fills_the_zone_with_names_and_asking_again_costs_nothing() {
     let ends = |names: &mut dyn Iterator<Item = String>| {
-        let mut session = Session::new(Dialect::Delta);
+        let mut session = Session::new(XdsVariant::Delta);
         let mut ends = names.map(|name| {
             let mut request = SessionRequest::new(E);
             request.subscribe = vec![name];

@@ -3,7 +3,7 @@
 use super::*;
 
 /// An Envoy that rejected the route of revision 2, and the state that it rejected.
-fn refusing() -> (Script, Arc<Desired>) {
+fn refusing() -> (Script, Arc<DesiredConfig>) {
     let mut envoy = Script::started(&gateway(1, "", "blue", &["blue"]));
     let desired = gateway(2, "taken", "blue", &["blue"]);
     envoy.desired(&desired);

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use torii_resource::{Resource, ResourceKey, kinds};
 
+use crate::index::hostnames::NameChanges;
 use crate::index::mesh::members::{set_user, touch, touch_where};
 use crate::index::mesh::{Decoded, MeshIndex, is};
-use crate::index::names::NameChanges;
-use crate::index::{Touched, split};
+use crate::index::{AffectedProxies, split};
 use crate::model::{
-    DeclaredService, Gateway, IndexedDataplane, IndexedExternalService, IndexedRoute, MeshSettings,
-    SecretData,
+    Gateway, IndexedDataplane, IndexedExternalService, IndexedMeshService, IndexedRoute,
+    MeshSettings, SecretData,
 };
 use crate::protocol::Protocol;
 
@@ -23,7 +23,7 @@ impl MeshIndex {
         key: &ResourceKey,
         resource: Option<&Resource>,
         stand_in: Option<&Resource>,
-        touched: &mut Touched,
+        touched: &mut AffectedProxies,
     ) -> Option<Decoded> {
         let name = key.name.as_str();
         Some(match key.kind.as_str() {
@@ -70,7 +70,7 @@ impl MeshIndex {
                 self.put_settings(new.map(Arc::new), touched);
                 result
             }
-            _ if DeclaredService::is_multi_zone(key).is_some() => {
+            _ if IndexedMeshService::is_multi_zone(key).is_some() => {
                 self.tables.declared.put(key, resource);
                 Ok(())
             }
@@ -78,7 +78,12 @@ impl MeshIndex {
         })
     }
 
-    fn put_dataplane(&mut self, name: &str, new: Option<IndexedDataplane>, touched: &mut Touched) {
+    fn put_dataplane(
+        &mut self,
+        name: &str,
+        new: Option<IndexedDataplane>,
+        touched: &mut AffectedProxies,
+    ) {
         let name: Arc<str> = match &new {
             Some(new) => new.name.clone(),
             None => Arc::from(name),
@@ -137,7 +142,12 @@ impl MeshIndex {
         }
     }
 
-    fn put_gateway(&mut self, name: &str, new: Option<Arc<Gateway>>, touched: &mut Touched) {
+    fn put_gateway(
+        &mut self,
+        name: &str,
+        new: Option<Arc<Gateway>>,
+        touched: &mut AffectedProxies,
+    ) {
         let before = self.tables.gateways.put(name, new.clone());
         if before == new {
             return;
@@ -173,7 +183,12 @@ impl MeshIndex {
         }
     }
 
-    fn put_route(&mut self, name: &str, new: Option<Arc<IndexedRoute>>, touched: &mut Touched) {
+    fn put_route(
+        &mut self,
+        name: &str,
+        new: Option<Arc<IndexedRoute>>,
+        touched: &mut AffectedProxies,
+    ) {
         let before = self.tables.routes.put(name, new.clone());
         if before == new {
             return;
@@ -205,7 +220,7 @@ impl MeshIndex {
         &mut self,
         name: &str,
         new: Option<Arc<IndexedExternalService>>,
-        touched: &mut Touched,
+        touched: &mut AffectedProxies,
     ) {
         let before = self.tables.externals.put(name, new.clone());
         if before == new {
@@ -222,7 +237,12 @@ impl MeshIndex {
         }
     }
 
-    fn put_secret(&mut self, name: &str, new: Option<Arc<SecretData>>, touched: &mut Touched) {
+    fn put_secret(
+        &mut self,
+        name: &str,
+        new: Option<Arc<SecretData>>,
+        touched: &mut AffectedProxies,
+    ) {
         let secrets = &mut self.tables.secrets;
         let before = secrets.remove(name);
         if let Some(new) = &new {
@@ -247,7 +267,7 @@ impl MeshIndex {
         );
     }
 
-    fn put_settings(&mut self, new: Option<Arc<MeshSettings>>, touched: &mut Touched) {
+    fn put_settings(&mut self, new: Option<Arc<MeshSettings>>, touched: &mut AffectedProxies) {
         let before = std::mem::replace(&mut self.tables.settings, new);
         if before == self.tables.settings {
             return;

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::index::Touched;
-use crate::index::class::Class;
-use crate::index::contested::GatewayMove;
+use crate::index::AffectedProxies;
+use crate::index::group::GatewayGroup;
 use crate::index::mesh::MeshIndex;
+use crate::index::port_conflicts::GatewayAddressChange;
 use crate::model::{GatewayProxy, address_of};
 
 impl MeshIndex {
-    pub(in crate::index) fn touch_users(&mut self, service: &str, touched: &mut Touched) {
+    pub(in crate::index) fn touch_users(&mut self, service: &str, touched: &mut AffectedProxies) {
         for user in self.users.get(service).into_iter().flatten() {
             if let Some(class) = self.classes.get_mut(user) {
                 touch(class, touched);
@@ -19,7 +19,7 @@ impl MeshIndex {
         self.touch_clients_for(service, touched);
     }
 
-    pub(in crate::index) fn touch_sidecars(&self, touched: &mut Touched) {
+    pub(in crate::index) fn touch_sidecars(&self, touched: &mut AffectedProxies) {
         let sidecars = self.tables.dataplanes.sidecars();
         touched
             .sidecars
@@ -30,12 +30,12 @@ impl MeshIndex {
         &mut self,
         name: &Arc<str>,
         proxy: Arc<GatewayProxy>,
-        touched: &mut Touched,
+        touched: &mut AffectedProxies,
     ) {
         touched.changed(proxy.id.clone());
-        let class_name = Class::name_of(&proxy);
+        let class_name = GatewayGroup::name_of(&proxy);
         if !self.classes.contains_key(&class_name) {
-            let mut class = Class::new(&proxy);
+            let mut class = GatewayGroup::new(&proxy);
             let gateway = self.tables.gateways.select(&proxy.tags).cloned();
             class.bind(gateway, &self.tables.routes, &self.tables.policies);
             self.link(&class_name, &class);
@@ -55,7 +55,7 @@ impl MeshIndex {
         self.proxies.insert(name.clone(), (proxy, class_name));
     }
 
-    pub(super) fn leave(&mut self, name: &Arc<str>, touched: &mut Touched) {
+    pub(super) fn leave(&mut self, name: &Arc<str>, touched: &mut AffectedProxies) {
         let Some((proxy, class_name)) = self.proxies.remove(name) else {
             return;
         };
@@ -78,7 +78,7 @@ impl MeshIndex {
     fn note_move(&mut self, proxy: &GatewayProxy, class: &Arc<str>, came: bool) {
         if let Some(address) = address_of(&proxy.address) {
             let class = class.clone();
-            self.moves.push(GatewayMove {
+            self.moves.push(GatewayAddressChange {
                 address,
                 class,
                 came,
@@ -86,7 +86,7 @@ impl MeshIndex {
         }
     }
 
-    pub(super) fn link(&mut self, name: &Arc<str>, class: &Class) {
+    pub(super) fn link(&mut self, name: &Arc<str>, class: &GatewayGroup) {
         self.by_proxy_tags.insert(name, [&**class.tags()]);
         self.by_listener_tags.insert(name, class.listener_tags());
         for service in class.services() {
@@ -94,7 +94,7 @@ impl MeshIndex {
         }
     }
 
-    pub(super) fn unlink(&mut self, name: &Arc<str>, class: &Class) {
+    pub(super) fn unlink(&mut self, name: &Arc<str>, class: &GatewayGroup) {
         self.by_proxy_tags.remove(name, [&**class.tags()]);
         self.by_listener_tags.remove(name, class.listener_tags());
         for service in class.services() {
@@ -104,7 +104,7 @@ impl MeshIndex {
 }
 
 /// The members of a class may see a difference.
-pub(super) fn touch(class: &mut Class, touched: &mut Touched) {
+pub(super) fn touch(class: &mut GatewayGroup, touched: &mut AffectedProxies) {
     class.stale();
     for proxy in class.members() {
         touched.changed(proxy.id.clone());
@@ -113,9 +113,9 @@ pub(super) fn touch(class: &mut Class, touched: &mut Touched) {
 
 /// The members of these classes may see a difference.
 pub(super) fn touch_where(
-    classes: &mut BTreeMap<Arc<str>, Class>,
-    concerned: impl Fn(&Class) -> bool,
-    touched: &mut Touched,
+    classes: &mut BTreeMap<Arc<str>, GatewayGroup>,
+    concerned: impl Fn(&GatewayGroup) -> bool,
+    touched: &mut AffectedProxies,
 ) {
     for class in classes.values_mut().filter(|class| concerned(class)) {
         touch(class, touched);

@@ -1,14 +1,14 @@
 //! Effects of a changed policy: whoever has what its kind governs, and is selected before or after, may see a difference.
 
 use torii_resource::kinds::VirtualOutbound;
-use torii_resource::policy::Side;
+use torii_resource::policy::AttachmentPoint;
 use torii_resource::{Resource, registry};
 
-use crate::index::class::Class;
+use crate::index::group::GatewayGroup;
+use crate::index::hostnames::NameChanges;
 use crate::index::mesh::members::{touch, touch_where};
 use crate::index::mesh::{Decoded, MeshIndex, is};
-use crate::index::names::NameChanges;
-use crate::index::{Touched, split};
+use crate::index::{AffectedProxies, split};
 
 impl MeshIndex {
     /// Applies one change of a policy; none for other kinds.
@@ -17,7 +17,7 @@ impl MeshIndex {
         kind: &str,
         name: &str,
         resource: Option<&Resource>,
-        touched: &mut Touched,
+        touched: &mut AffectedProxies,
     ) -> Option<Decoded> {
         let entry = registry::by_name(kind)?;
         let policy = entry.policy?;
@@ -31,24 +31,24 @@ impl MeshIndex {
         }
         for side in policy.governs {
             match side {
-                Side::Listener => {
+                AttachmentPoint::Listener => {
                     for class in self.classes.values_mut() {
                         if class.put_policy(kind, &changed, &self.tables.policies) {
                             touch(class, touched);
                         }
                     }
                 }
-                Side::Gateway => {
-                    let concerned = |class: &Class| changed.selects(class.tags());
+                AttachmentPoint::Gateway => {
+                    let concerned = |class: &GatewayGroup| changed.selects(class.tags());
                     touch_where(&mut self.classes, concerned, touched);
                 }
-                Side::Sidecar => self.touch_sidecars(touched),
-                Side::Client => self.touch_clients(touched),
-                Side::External => {
+                AttachmentPoint::Sidecar => self.touch_sidecars(touched),
+                AttachmentPoint::Client => self.touch_clients(touched),
+                AttachmentPoint::External => {
                     self.touch_clients(touched);
                     let externals = &self.tables.externals;
                     let concerned =
-                        |class: &Class| class.services().any(|name| externals.has(name));
+                        |class: &GatewayGroup| class.services().any(|name| externals.has(name));
                     touch_where(&mut self.classes, concerned, touched);
                 }
             }

@@ -3,14 +3,14 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use torii_names::{AddressLease, AddressLeases};
 use torii_resource::ResourceKey;
+use torii_vip::{VipLease, VipLeases};
 
 use super::around::resource;
 use crate::index::Index;
 use crate::model::ProxyId;
 
-fn names(changes: crate::Touched) -> Vec<String> {
+fn names(changes: crate::AffectedProxies) -> Vec<String> {
     changes.sidecars.into_iter().map(|id| id.name).collect()
 }
 
@@ -46,16 +46,13 @@ fn a_proxy_that_connections_are_led_to_hears_of_every_name_that_it_may_use() {
     assert_eq!(known(&index, "any"), (vec![], 1), "it has no address yet");
 
     let address = Ipv4Addr::new(240, 1, 2, 3);
-    let lease = AddressLease {
+    let lease = VipLease {
         name: "blue.mesh".into(),
         unused_since: None,
         lingers: false,
-        origin: torii_names::NameOrigin::default(),
+        origin: torii_vip::HostnameOrigin::default(),
     };
-    let given: (ResourceKey, _) = (
-        AddressLeases::key(address),
-        Arc::new(lease.resource(address)),
-    );
+    let given: (ResourceKey, _) = (VipLeases::key(address), Arc::new(lease.resource(address)));
     let told = index.apply([(given.0.clone(), Some(given.1.clone()))]);
     assert_eq!(names(told), ["any"]);
     assert_eq!(known(&index, "any"), (vec!["blue.mesh".to_owned()], 1));
@@ -65,13 +62,13 @@ fn a_proxy_that_connections_are_led_to_hears_of_every_name_that_it_may_use() {
     let gateway = "{type: MeshGateway, mesh: beta, name: g, selectors: [{match: {kuma.io/service: xgw}}], conf: {listeners: [{port: \
                    9080, protocol: HTTP, crossMesh: true}]}}";
     assert!(put(&mut index, gateway).is_empty(), "it has no address yet");
-    let lease = AddressLease {
+    let lease = VipLease {
         name: "internal.g.beta.mesh".into(),
         ..lease
     };
     let address = Ipv4Addr::new(240, 1, 2, 4);
     let changed = Some(Arc::new(lease.resource(address)));
-    let told = index.apply([(AddressLeases::key(address), changed)]);
+    let told = index.apply([(VipLeases::key(address), changed)]);
     assert_eq!(names(told), ["any"], "before anybody runs it");
     let outbound = "{type: VirtualOutbound, name: v, selectors: [{match: {kuma.io/service: '*'}}], conf: {host: '{{.s}}.x', port: \
                     '80', parameters: [{name: s, tagKey: kuma.io/service}]}}";
@@ -96,14 +93,14 @@ fn the_name_of_a_service_that_nobody_has_leads_to_nobody_until_it_is_forgotten()
     };
     let mut told = |lingers| {
         let address = Ipv4Addr::new(240, 1, 2, 3);
-        let lease = AddressLease {
+        let lease = VipLease {
             name: "blue.mesh".into(),
             unused_since: Some(jiff::Timestamp::UNIX_EPOCH),
             lingers,
-            origin: torii_names::NameOrigin::default(),
+            origin: torii_vip::HostnameOrigin::default(),
         };
         let resource = Arc::new(lease.resource(address));
-        let touched = index.apply([(AddressLeases::key(address), Some(resource))]);
+        let touched = index.apply([(VipLeases::key(address), Some(resource))]);
         assert_eq!(names(touched), ["any"]);
         let client = index.sidecar(&id).unwrap().client.unwrap();
         client
@@ -175,14 +172,14 @@ fn a_name_stays_while_its_last_instance_is_replaced() {
     put(&mut index, instance);
     let lease = |index: &mut Index, unused: bool, lingers| {
         let address = Ipv4Addr::new(240, 1, 2, 3);
-        let lease = AddressLease {
+        let lease = VipLease {
             name: "blue.mesh".into(),
             unused_since: unused.then_some(jiff::Timestamp::UNIX_EPOCH),
             lingers,
-            origin: torii_names::NameOrigin::default(),
+            origin: torii_vip::HostnameOrigin::default(),
         };
         let resource = Arc::new(lease.resource(address));
-        index.apply([(AddressLeases::key(address), Some(resource))])
+        index.apply([(VipLeases::key(address), Some(resource))])
     };
     lease(&mut index, false, false);
     let names = |index: &Index| {
@@ -222,14 +219,14 @@ fn the_name_of_a_version_stays_while_its_last_instance_is_replaced() {
     }
     let lease = |index: &mut Index, unused: bool, lingers| {
         let address = Ipv4Addr::new(240, 1, 2, 3);
-        let lease = AddressLease {
+        let lease = VipLease {
             name: "v1.blue.x".into(),
             unused_since: unused.then_some(jiff::Timestamp::UNIX_EPOCH),
             lingers,
-            origin: torii_names::NameOrigin::default(),
+            origin: torii_vip::HostnameOrigin::default(),
         };
         let resource = Arc::new(lease.resource(address));
-        index.apply([(AddressLeases::key(address), Some(resource))])
+        index.apply([(VipLeases::key(address), Some(resource))])
     };
     lease(&mut index, false, false);
     let names = |index: &Index| {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::around::resource;
-use crate::{Index, IngressTunnels, ProxyId, Touched};
+use crate::{AffectedProxies, Index, IngressTunnels, ProxyId};
 
 const KEY: &str = "sha256.qC_WFuzY5bzXV_8BZhmXLDVh4ybkCx6HWmp_jLY3fWs";
 
@@ -16,7 +16,7 @@ fn ingress(name: &str, zone: &str, label: &str, advertised: (&str, u32)) -> Stri
     )
 }
 
-fn apply(index: &mut Index, yaml: &str) -> Touched {
+fn apply(index: &mut Index, yaml: &str) -> AffectedProxies {
     let resource = resource(yaml);
     index.apply([(resource.key.clone(), Some(resource.into()))])
 }

@@ -17,7 +17,7 @@ use torii_resource::{ResourceKey, Stamp};
 use super::{
     Match, PathMatch, PathRewrite, PathType, RewriteSpec, RuleSpec, entries, read_backends,
 };
-use crate::report::{PartPlace, Report};
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 
 fn route(rules: Vec<RuleSpec>) -> IndexedRoute {
     IndexedRoute {
@@ -76,8 +76,8 @@ fn rewrite(path: RewriteSpec) -> Kind {
 /// Reads rules: path and rewrite of each entry that they give; and the fields at fault.
 fn given(rules: Vec<RuleSpec>) -> (Vec<(PathMatch, Option<PathRewrite>)>, Vec<String>) {
     let route = route(rules);
-    let mut report = Report::default();
-    let place = PartPlace {
+    let mut report = RenderDiagnostics::default();
+    let place = DiagnosticLocation {
         part: "part",
         resource: &route.key,
     };

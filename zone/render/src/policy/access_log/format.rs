@@ -5,7 +5,7 @@
 use std::net::IpAddr;
 
 use crate::policy::access_log::LogOrigin;
-use crate::reach::format::{Operator, literal};
+use crate::upstream::format::{Operator, literal};
 
 /// The format as Envoy should read it, without the newline at the end.
 pub(super) fn text(format: &str, origin: &LogOrigin<'_>) -> Result<String, String> {

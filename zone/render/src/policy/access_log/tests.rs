@@ -7,8 +7,8 @@ use prost_types::{Struct, Value};
 use torii_proto::descriptor;
 
 use super::*;
-use crate::policy::envoy_accepts;
-use crate::reach::format::PLAIN;
+use crate::policy::envoy_validate;
+use crate::upstream::format::PLAIN;
 
 const ORIGIN: LogOrigin<'static> = LogOrigin {
     mesh: "default",
@@ -232,10 +232,10 @@ fn envoy_takes_every_operator_and_both_defaults_for_http_and_tcp() {
         "cluster": "none",
         "accessLog": tcp,
     });
-    envoy_accepts::assert_accepted(
+    envoy_validate::assert_accepted(
         &[
-            envoy_accepts::http_listener(serde_json::json!({ "accessLog": http })),
-            envoy_accepts::listener("envoy.filters.network.tcp_proxy", &proxy),
+            envoy_validate::http_listener(serde_json::json!({ "accessLog": http })),
+            envoy_validate::listener("envoy.filters.network.tcp_proxy", &proxy),
         ],
         &[serde_json::json!({ "name": "none", "type": "STATIC" })],
     );

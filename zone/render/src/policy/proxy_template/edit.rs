@@ -17,10 +17,10 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::extensions::transport_sockets::tls::v3::Secret;
 use torii_proto::envoy::service::runtime::v3::Runtime;
 
-use crate::part::{Part, Parts, TypeUrl};
 use crate::policy::proxy_template::effect::Effect;
 use crate::policy::proxy_template::{order, references};
-use crate::policy::trace::CLUSTER_PREFIX;
+use crate::policy::tracing::CLUSTER_PREFIX;
+use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::wire;
 
 /// Origin of a template's `resources`.
@@ -30,23 +30,23 @@ pub(super) const ADDED: &str = "proxy-template-modifications";
 
 /// The parts of a proxy while a template changes them.
 pub(super) struct Edit<'p> {
-    parts: &'p mut Parts,
+    parts: &'p mut XdsSnapshot,
     /// Origins of what the template brought.
     brought: BTreeMap<(TypeUrl, String), &'static str>,
 }
 
 /// Parts with their new bodies.
-pub(super) type Bodies = Vec<(Arc<Part>, Vec<u8>)>;
+pub(super) type PatchedResources = Vec<(Arc<XdsResource>, Vec<u8>)>;
 
 /// Conditions of a modification on a part: nothing where empty.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Wanted<'a> {
+pub(super) struct PatchMatch<'a> {
     pub(super) origin: &'a str,
     pub(super) name: &'a str,
 }
 
 impl<'p> Edit<'p> {
-    pub(super) fn new(parts: &'p mut Parts) -> Self {
+    pub(super) fn new(parts: &'p mut XdsSnapshot) -> Self {
         Self {
             parts,
             brought: BTreeMap::new(),
@@ -54,7 +54,7 @@ impl<'p> Edit<'p> {
     }
 
     /// The parts of a type that a modification means, in order of name.
-    pub(super) fn matching(&self, of: TypeUrl, wanted: Wanted<'_>) -> Vec<Arc<Part>> {
+    pub(super) fn matching(&self, of: TypeUrl, wanted: PatchMatch<'_>) -> Vec<Arc<XdsResource>> {
         self.parts
             .of_type(of)
             .filter(|part| wanted.name.is_empty() || part.name == wanted.name)
@@ -88,7 +88,7 @@ impl<'p> Edit<'p> {
     }
 
     /// Exchanges the bodies of parts, all or none.
-    pub(super) fn replace(&mut self, of: TypeUrl, bodies: Bodies) -> Result<(), String> {
+    pub(super) fn replace(&mut self, of: TypeUrl, bodies: PatchedResources) -> Result<(), String> {
         let mut changed = Vec::with_capacity(bodies.len());
         for (before, body) in bodies {
             let after = part(of, body)?;
@@ -106,7 +106,7 @@ impl<'p> Edit<'p> {
     }
 
     /// Takes a part out, and what only it asked for.
-    pub(super) fn remove(&mut self, of: TypeUrl, part: &Part) {
+    pub(super) fn remove(&mut self, of: TypeUrl, part: &XdsResource) {
         self.parts.remove(of, &part.name);
         if of == TypeUrl::Cluster {
             self.parts.remove(TypeUrl::Endpoint, &part.name);
@@ -117,9 +117,9 @@ impl<'p> Edit<'p> {
         self.remove_unused(TypeUrl::ExtensionConfig, &part.extensions, &users, |user| {
             &user.extensions
         });
-        let scoped = |listener: &Arc<Part>| listener.scoped;
+        let scoped = |listener: &Arc<XdsResource>| listener.scoped;
         if part.scoped && !self.parts.of_type(TypeUrl::Listener).any(scoped) {
-            for scope in self.matching(TypeUrl::ScopedRoute, Wanted::default()) {
+            for scope in self.matching(TypeUrl::ScopedRoute, PatchMatch::default()) {
                 self.remove(TypeUrl::ScopedRoute, &scope);
             }
         }
@@ -131,7 +131,7 @@ impl<'p> Edit<'p> {
         of: TypeUrl,
         names: &[Arc<str>],
         users: &[TypeUrl],
-        asks: impl Fn(&Part) -> &[Arc<str>],
+        asks: impl Fn(&XdsResource) -> &[Arc<str>],
     ) {
         for name in names {
             let asked = users
@@ -147,9 +147,9 @@ impl<'p> Edit<'p> {
     /// The new bodies of the listeners that a modification changes; `change` tells what it does to one.
     pub(super) fn changed_listeners(
         &self,
-        wanted: Wanted<'_>,
+        wanted: PatchMatch<'_>,
         mut change: impl FnMut(&mut Listener) -> Result<Effect, String>,
-    ) -> Result<(Effect, Bodies), String> {
+    ) -> Result<(Effect, PatchedResources), String> {
         let mut all = Effect::Missed;
         let mut bodies = Vec::new();
         for part in self.matching(TypeUrl::Listener, wanted) {
@@ -207,7 +207,7 @@ pub(super) fn canonical(of: TypeUrl, message: &impl Message) -> Result<Vec<u8>, 
 }
 
 /// A part with its dependencies, under the name that the message has.
-fn part(of: TypeUrl, mut body: Vec<u8>) -> Result<Part, String> {
+fn part(of: TypeUrl, mut body: Vec<u8>) -> Result<XdsResource, String> {
     let name = match of {
         TypeUrl::Cluster => decode::<Cluster>(&body)?.name,
         TypeUrl::Endpoint => decode::<ClusterLoadAssignment>(&body)?.cluster_name,
@@ -228,5 +228,5 @@ fn part(of: TypeUrl, mut body: Vec<u8>) -> Result<Part, String> {
         return Err("the resource has no name".to_owned());
     }
     let uses = references::of(of, &body).map_err(|error| error.to_string())?;
-    Ok(uses.of_part(Part::from_body(name, Bytes::from(body))))
+    Ok(uses.of_part(XdsResource::from_body(name, Bytes::from(body))))
 }

@@ -12,12 +12,12 @@ use torii_proto::kuma::mesh::v1alpha1::proxy_template::modifications::{
 use torii_resource::format::envoy;
 use torii_resource::tags::Tags;
 
-use crate::part::TypeUrl;
-use crate::policy::proxy_template::edit::{Edit, Wanted, decode, each_manager, filter_lists};
+use crate::policy::proxy_template::edit::{Edit, PatchMatch, decode, each_manager, filter_lists};
 use crate::policy::proxy_template::effect::Effect;
 use crate::policy::proxy_template::order;
 use crate::policy::proxy_template::resource::has_tags;
 use crate::policy::proxy_template::{Fault, bad_value, unknown_operation};
+use crate::resource::TypeUrl;
 
 /// A filter of either kind.
 trait AnyFilter: prost::Message + prost::Name + Clone + Default {
@@ -200,7 +200,7 @@ impl Listeners<'_> {
         edit: &mut Edit<'_>,
         mut change: impl FnMut(&mut Listener) -> Result<Effect, String>,
     ) -> Result<Effect, Fault> {
-        let wanted = Wanted {
+        let wanted = PatchMatch {
             origin: self.origin,
             name: self.name,
         };

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use torii_proto::descriptor::{self, DescriptorError};
 
-use crate::part::{Part, TypeUrl};
-use crate::reach::cluster::UNRESOLVED;
+use crate::resource::{TypeUrl, XdsResource};
+use crate::upstream::cluster::UNRESOLVED;
 
 /// Fields with names of clusters that a listener, route or extension sends to: message, field.
 const CLUSTERS: [(&str, &str); 9] = [
@@ -63,7 +63,7 @@ pub(super) struct References {
 
 impl References {
     /// The same part, which uses these.
-    pub(super) fn of_part(self, part: Part) -> Part {
+    pub(super) fn of_part(self, part: XdsResource) -> XdsResource {
         part.with_clusters(self.clusters)
             .with_routes(self.routes)
             .with_extensions(self.extensions)

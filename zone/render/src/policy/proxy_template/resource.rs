@@ -6,10 +6,10 @@ use torii_proto::kuma::mesh::v1alpha1::proxy_template::modifications::{cluster, 
 use torii_resource::format::envoy;
 use torii_resource::tags::Tags;
 
-use crate::part::{Part, TypeUrl};
-use crate::policy::proxy_template::edit::{ADDED, Edit, RAW, Wanted, decode};
+use crate::policy::proxy_template::edit::{ADDED, Edit, PatchMatch, RAW, decode};
 use crate::policy::proxy_template::effect::Effect;
 use crate::policy::proxy_template::{Fault, bad_value, unknown_operation};
+use crate::resource::{TypeUrl, XdsResource};
 
 /// Namespace of listener metadata in which its tags are.
 const TAGS: &str = "io.kuma.tags";
@@ -29,7 +29,7 @@ pub(super) fn cluster(
     operation: &str,
     value: &str,
 ) -> Result<Effect, Fault> {
-    let wanted = wanted.map_or_else(Wanted::default, |wanted| Wanted {
+    let wanted = wanted.map_or_else(PatchMatch::default, |wanted| PatchMatch {
         origin: &wanted.origin,
         name: &wanted.name,
     });
@@ -52,19 +52,19 @@ pub(super) fn listener(
 ) -> Result<Effect, Fault> {
     let none = Tags::new();
     let tags = wanted.map_or(&none, |wanted| &wanted.tags);
-    let wanted = wanted.map_or_else(Wanted::default, |wanted| Wanted {
+    let wanted = wanted.map_or_else(PatchMatch::default, |wanted| PatchMatch {
         origin: &wanted.origin,
         name: &wanted.name,
     });
-    let tagged = |part: &Part| Ok(tags.is_empty() || has_tags(&decode(&part.body)?, tags));
+    let tagged = |part: &XdsResource| Ok(tags.is_empty() || has_tags(&decode(&part.body)?, tags));
     change(edit, TypeUrl::Listener, wanted, tagged, operation, value)
 }
 
 fn change(
     edit: &mut Edit<'_>,
     of: TypeUrl,
-    wanted: Wanted<'_>,
-    also: impl Fn(&Part) -> Result<bool, String>,
+    wanted: PatchMatch<'_>,
+    also: impl Fn(&XdsResource) -> Result<bool, String>,
     operation: &str,
     value: &str,
 ) -> Result<Effect, Fault> {

@@ -13,7 +13,7 @@ use torii_proto::descriptor;
 use torii_resource::format::universal;
 
 use super::*;
-use crate::part::{Part, TypeUrl};
+use crate::resource::{TypeUrl, XdsResource};
 
 const EDGE: &str = "edge:HTTP:8080";
 const ROUTES: &str = "edge:HTTP:8080:*";
@@ -22,8 +22,8 @@ const ROUTER: &str = "type.googleapis.com/envoy.extensions.filters.http.router.v
 const TCP_PROXY: &str =
     "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy";
 
-fn part(of: TypeUrl, name: &str, json: &Value) -> Part {
-    Part::from_body(
+fn part(of: TypeUrl, name: &str, json: &Value) -> XdsResource {
+    XdsResource::from_body(
         name,
         descriptor::from_json(of.as_str(), json).unwrap().into(),
     )
@@ -31,7 +31,7 @@ fn part(of: TypeUrl, name: &str, json: &Value) -> Part {
 
 /// A gateway's listener, route configuration and clusters, a collector's cluster, and a listener of a sidecar's kind
 /// with its route table inside.
-fn gateway() -> Parts {
+fn gateway() -> XdsSnapshot {
     let manager = |route_specifier: (&str, Value)| {
         json!({ "filters": [{
             "name": "envoy.filters.network.http_connection_manager",
@@ -52,7 +52,7 @@ fn gateway() -> Parts {
             { "match": { "prefix": "/" }, "route": { "cluster": cluster } },
         ] }] })
     };
-    let mut parts = Parts::new();
+    let mut parts = XdsSnapshot::new();
     let rds = (
         "rds",
         json!({ "configSource": { "ads": {} }, "routeConfigName": ROUTES }),
@@ -100,7 +100,7 @@ fn modifications(list: &str) -> ProxyTemplate {
 }
 
 /// The gateway after these modifications, all of which work.
-fn modified(list: &str) -> Parts {
+fn modified(list: &str) -> XdsSnapshot {
     let mut parts = gateway();
     let outcome = apply(&mut parts, &modifications(list));
     assert_eq!(outcome.faults, Vec::new(), "{list}");
@@ -125,12 +125,12 @@ fn fault(list: &str) -> Fault {
     faults.remove(0)
 }
 
-fn json_of(parts: &Parts, of: TypeUrl, name: &str) -> Value {
+fn json_of(parts: &XdsSnapshot, of: TypeUrl, name: &str) -> Value {
     let part = parts.get(of, name).unwrap_or_else(|| panic!("no {name}"));
     descriptor::to_json(of.as_str(), &part.body).unwrap()
 }
 
-fn names(parts: &Parts, of: TypeUrl) -> Vec<&str> {
+fn names(parts: &XdsSnapshot, of: TypeUrl) -> Vec<&str> {
     parts.of_type(of).map(|part| part.name.as_str()).collect()
 }
 

@@ -11,10 +11,12 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::kuma::mesh::v1alpha1::proxy_template::modifications::virtual_host::Match;
 use torii_resource::format::envoy;
 
-use crate::part::TypeUrl;
-use crate::policy::proxy_template::edit::{Bodies, Edit, Wanted, canonical, decode, each_manager};
+use crate::policy::proxy_template::edit::{
+    Edit, PatchMatch, PatchedResources, canonical, decode, each_manager,
+};
 use crate::policy::proxy_template::effect::Effect;
 use crate::policy::proxy_template::{Fault, bad_value, unknown_operation};
+use crate::resource::TypeUrl;
 
 const MESSAGE: &str = "envoy.config.route.v3.VirtualHost";
 
@@ -119,8 +121,8 @@ fn route_configurations(
     edit: &Edit<'_>,
     wanted: &Match,
     operation: &Operation,
-) -> Result<(Effect, Bodies), String> {
-    let meant = Wanted {
+) -> Result<(Effect, PatchedResources), String> {
+    let meant = PatchMatch {
         origin: &wanted.origin,
         name: &wanted.route_configuration_name,
     };
@@ -141,8 +143,8 @@ fn listeners(
     edit: &Edit<'_>,
     wanted: &Match,
     operation: &Operation,
-) -> Result<(Effect, Bodies), String> {
-    let meant = Wanted {
+) -> Result<(Effect, PatchedResources), String> {
+    let meant = PatchMatch {
         origin: &wanted.origin,
         name: "",
     };

@@ -15,7 +15,7 @@ use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_resource::kinds;
 
 use super::{json as message, spec};
-use crate::policy::envoy_accepts::envoy;
+use crate::policy::envoy_validate::envoy;
 use crate::policy::{fault_injection, rate_limit, retry};
 
 const U32: u32 = u32::MAX;

@@ -5,7 +5,7 @@ use torii_proto::envoy::google::protobuf::Duration;
 use torii_proto::kuma::mesh::v1alpha1::Timeout;
 use torii_resource::kinds;
 
-use super::Times;
+use super::Timeouts;
 use crate::policy::duration::ZERO;
 use crate::policy::tests;
 
@@ -22,18 +22,18 @@ fn seconds(seconds: i64) -> Duration {
 }
 
 /// At a gateway, under policies with these contents, the most specific first.
-fn at_gateway(confs: &[&str], protocol: Protocol) -> Times {
+fn at_gateway(confs: &[&str], protocol: Protocol) -> Timeouts {
     let specs: Vec<Timeout> = confs
         .iter()
         .map(|conf| tests::spec::<kinds::Timeout>(conf))
         .collect();
-    Times::at_gateway(&specs.iter().collect::<Vec<_>>(), protocol)
+    Timeouts::at_gateway(&specs.iter().collect::<Vec<_>>(), protocol)
 }
 
 #[test]
 fn without_a_policy_a_gateway_has_the_defaults_and_a_sidecar_no_limits() {
     for protocol in PROTOCOLS {
-        let defaults = Times {
+        let defaults = Timeouts {
             connect: seconds(2),
             tcp_idle: seconds(3_600),
             request: seconds(15),
@@ -43,7 +43,7 @@ fn without_a_policy_a_gateway_has_the_defaults_and_a_sidecar_no_limits() {
         };
         assert_eq!(at_gateway(&[], protocol), defaults);
         assert_eq!(at_gateway(&["{}"], protocol), defaults);
-        let sidecar = Times {
+        let sidecar = Timeouts {
             connect: seconds(2),
             tcp_idle: ZERO,
             request: ZERO,
@@ -51,7 +51,7 @@ fn without_a_policy_a_gateway_has_the_defaults_and_a_sidecar_no_limits() {
             stream_idle: ZERO,
             max_stream: ZERO,
         };
-        assert_eq!(Times::beside_application(&[], protocol), sidecar);
+        assert_eq!(Timeouts::beside_application(&[], protocol), sidecar);
     }
 }
 
@@ -66,7 +66,7 @@ fn what_a_policy_leaves_out_is_said_by_the_next_more_general_one() {
         ],
         Protocol::Http,
     );
-    let expected = Times {
+    let expected = Timeouts {
         connect: seconds(1),
         tcp_idle: seconds(10),
         request: seconds(60),
@@ -82,7 +82,7 @@ fn zero_is_no_limit_and_nothing_more_general_sets_one() {
     let general = "{tcp: {idleTimeout: 1s}, http: {requestTimeout: 1s, idleTimeout: 1s, streamIdleTimeout: 1s, maxStreamDuration: 1s}}";
     let none = "{connectTimeout: 0s, tcp: {idleTimeout: 0s}, http: {requestTimeout: 0s, idleTimeout: 0s, \
                 streamIdleTimeout: 0s, maxStreamDuration: 0s}}";
-    let expected = Times {
+    let expected = Timeouts {
         connect: seconds(2),
         tcp_idle: ZERO,
         request: ZERO,

@@ -5,20 +5,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_mesh::{GatewayShape, ListenerPolicies};
+use torii_mesh::{GatewayGroupView, ListenerPolicies};
 use torii_resource::tags::{SERVICE, Tags};
 
-use crate::part::{PartError, Parts, TypeUrl};
+use crate::diagnostics::RenderDiagnostics;
 use crate::proxy::renderer::put;
-use crate::reach::backend::{self, Facts, Way};
-use crate::reach::behind::Nobody;
-use crate::reach::cluster::{self, Built, Wanted};
-use crate::reach::governing::Governing;
-use crate::report::Report;
+use crate::resource::{TypeUrl, XdsResourceError, XdsSnapshot};
+use crate::upstream::backend::{self, DestinationInfo, UpstreamKind};
+use crate::upstream::cluster::{self, ClusterResources, ClusterSpec};
+use crate::upstream::policies::PolicySource;
+use crate::upstream::resolve::NoEndpointsReason;
 
 /// All clusters of a class by name.
 #[derive(Debug, Default)]
-pub(super) struct KnownClusters {
+pub(super) struct ClusterCache {
     by_name: BTreeMap<Arc<str>, KnownCluster>,
     /// Names that something has happened to since the parts were made.
     unsettled: BTreeSet<Arc<str>>,
@@ -30,19 +30,19 @@ struct KnownCluster {
     destination: Tags,
     /// Merged tags of the listeners whose routes name it.
     tags: Arc<Tags>,
-    facts: Facts,
+    facts: DestinationInfo,
     /// Number of places in HTTP routes that name it.
     http: usize,
     /// Number of places in TCP routes that name it.
     tcp: usize,
     /// Why there are no endpoints.
-    nobody: Option<Nobody>,
-    errors: Vec<PartError>,
+    nobody: Option<NoEndpointsReason>,
+    errors: Vec<XdsResourceError>,
 }
 
 /// A place that names a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Use {
+pub(super) enum ClusterUse {
     /// In an HTTP route.
     Http,
     /// In a TCP route.
@@ -54,22 +54,22 @@ impl KnownCluster {
         self.destination.get(SERVICE).map_or("", String::as_str)
     }
 
-    fn count(&mut self, of: Use) -> &mut usize {
+    fn count(&mut self, of: ClusterUse) -> &mut usize {
         match of {
-            Use::Http => &mut self.http,
-            Use::Tcp => &mut self.tcp,
+            ClusterUse::Http => &mut self.http,
+            ClusterUse::Tcp => &mut self.tcp,
         }
     }
 }
 
-impl KnownClusters {
+impl ClusterCache {
     /// Counts a use of the cluster of this name, which is the destination's on a host with these tags.
     pub(super) fn take(
         &mut self,
-        (name, of): (&Arc<str>, Use),
+        (name, of): (&Arc<str>, ClusterUse),
         destination: &Tags,
         tags: &Arc<Tags>,
-        shape: &GatewayShape,
+        shape: &GatewayGroupView,
     ) {
         let known = self
             .by_name
@@ -95,7 +95,7 @@ impl KnownClusters {
     }
 
     /// Takes one use back.
-    pub(super) fn release(&mut self, name: &Arc<str>, of: Use) {
+    pub(super) fn release(&mut self, name: &Arc<str>, of: ClusterUse) {
         if let Some(known) = self.by_name.get_mut(name) {
             let count = known.count(of);
             *count -= 1;
@@ -114,7 +114,7 @@ impl KnownClusters {
     pub(super) fn changed(
         &mut self,
         services: Option<&BTreeSet<Arc<str>>>,
-        shape: &GatewayShape,
+        shape: &GatewayGroupView,
     ) -> BTreeSet<Arc<str>> {
         let mut told = BTreeSet::new();
         for (name, known) in &mut self.by_name {
@@ -144,9 +144,9 @@ impl KnownClusters {
     /// Brings the parts up to date.
     pub(super) fn settle(
         &mut self,
-        shape: &GatewayShape,
+        shape: &GatewayGroupView,
         policies: &BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
-        parts: &mut Parts,
+        parts: &mut XdsSnapshot,
     ) {
         for name in std::mem::take(&mut self.unsettled) {
             self.settle_one(shape, policies, &name, parts);
@@ -155,10 +155,10 @@ impl KnownClusters {
 
     fn settle_one(
         &mut self,
-        shape: &GatewayShape,
+        shape: &GatewayGroupView,
         policies: &BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
         name: &Arc<str>,
-        parts: &mut Parts,
+        parts: &mut XdsSnapshot,
     ) {
         let Some(known) = self.by_name.get_mut(name) else {
             return;
@@ -172,16 +172,16 @@ impl KnownClusters {
         let Some(policies) = policies.get(&known.tags) else {
             return;
         };
-        let mut report = Report::default();
-        let wanted = Wanted {
+        let mut report = RenderDiagnostics::default();
+        let wanted = ClusterSpec {
             name,
             destination: &known.destination,
             facts: known.facts,
             http: known.http > 0,
-            governing: Governing::Listener(policies),
+            governing: PolicySource::Listener(policies),
         };
         match cluster::build(&shape.reach, wanted, &mut report) {
-            Some(Built {
+            Some(ClusterResources {
                 cluster,
                 endpoints,
                 nobody,
@@ -208,7 +208,7 @@ impl KnownClusters {
     pub(super) fn any_in_mesh(&self) -> bool {
         self.by_name
             .values()
-            .any(|known| known.facts.way != Way::External)
+            .any(|known| known.facts.way != UpstreamKind::External)
     }
 
     /// Whether anybody wants to know about clusters without endpoints.
@@ -217,13 +217,13 @@ impl KnownClusters {
     }
 
     /// The cluster's service, and why nobody serves it, if nobody does.
-    pub(super) fn nobody(&self, name: &str) -> Option<(&str, Nobody)> {
+    pub(super) fn nobody(&self, name: &str) -> Option<(&str, NoEndpointsReason)> {
         let known = self.by_name.get(name)?;
         Some((known.service(), known.nobody?))
     }
 
     /// Repeats what was wrong with clusters and endpoints.
-    pub(super) fn report(&self, report: &mut Report) {
+    pub(super) fn report(&self, report: &mut RenderDiagnostics) {
         for known in self.by_name.values() {
             report.repeat(&known.errors);
         }

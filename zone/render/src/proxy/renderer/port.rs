@@ -3,29 +3,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_mesh::GatewayShape;
+use torii_mesh::GatewayGroupView;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
 use torii_proto::torii::status::v1::Severity;
 
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
 use crate::gateway::listener::{Group, ListenerPort};
 use crate::gateway::plan::{Chain, ChainTarget, ChainTransport, PortPlan};
-use crate::gateway::{certificate, hosts};
-use crate::part::{Part, TypeUrl};
-use crate::proxy::renderer::host::Context;
-use crate::proxy::renderer::{Differences, ShapeRenderer};
-use crate::report::{PartPlace, Report};
+use crate::gateway::{certificate, virtual_hosts};
+use crate::proxy::renderer::virtual_host::Context;
+use crate::proxy::renderer::{Differences, GroupRenderer};
+use crate::resource::{TypeUrl, XdsResource};
 use crate::tls::{SecretName, are_for};
 
-impl ShapeRenderer {
+impl GroupRenderer {
     /// The plan of a port; none when none of its chains can be served.
     pub(super) fn port(
         &mut self,
-        shape: &GatewayShape,
+        shape: &GatewayGroupView,
         port: &ListenerPort<'_>,
         differences: &Differences,
-        secrets: &mut BTreeMap<SecretName, Arc<Part>>,
-        report: &mut Report,
+        secrets: &mut BTreeMap<SecretName, Arc<XdsResource>>,
+        report: &mut RenderDiagnostics,
     ) -> Option<PortPlan> {
         let mut chains = Vec::new();
         let transports = port.groups.iter();
@@ -42,7 +42,7 @@ impl ShapeRenderer {
                 self.forget(&group.routes);
                 None
             } else if port.is_http() {
-                let hosts = hosts::hosts(group, &served, report);
+                let hosts = virtual_hosts::hosts(group, &served, report);
                 let context = Context {
                     part: &group.routes,
                     shape,
@@ -83,11 +83,11 @@ impl ShapeRenderer {
     /// Transport that clients of a group speak below its protocol; none when it cannot be served.
     fn transport(
         &mut self,
-        shape: &GatewayShape,
+        shape: &GatewayGroupView,
         port: &ListenerPort<'_>,
         group: &Group<'_>,
-        secrets: &mut BTreeMap<SecretName, Arc<Part>>,
-        report: &mut Report,
+        secrets: &mut BTreeMap<SecretName, Arc<XdsResource>>,
+        report: &mut RenderDiagnostics,
     ) -> Option<ChainTransport> {
         if port.cross_mesh {
             return Some(ChainTransport::CrossMesh);
@@ -104,7 +104,7 @@ impl ShapeRenderer {
             _ => return Some(ChainTransport::Plain),
         }
         let gateway = shape.gateway.as_ref()?;
-        let place = PartPlace {
+        let place = DiagnosticLocation {
             part: &port.name,
             resource: &gateway.key,
         };
@@ -154,15 +154,15 @@ impl ShapeRenderer {
 
 /// Tells that a group of TCP listeners has nowhere to send to.
 fn note_no_route(
-    shape: &GatewayShape,
+    shape: &GatewayGroupView,
     port: &ListenerPort<'_>,
     group: &Group<'_>,
-    report: &mut Report,
+    report: &mut RenderDiagnostics,
 ) {
     let Some(gateway) = &shape.gateway else {
         return;
     };
-    let place = PartPlace {
+    let place = DiagnosticLocation {
         part: &port.name,
         resource: &gateway.key,
     };

@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_mesh::{AbsentSecrets, GatewayShape, SecretData};
+use torii_mesh::{GatewayGroupView, MissingSecretPolicy, SecretData};
 use torii_resource::{ResourceKey, kinds};
 
-use crate::last_good;
-use crate::part::{Part, Parts, TypeUrl};
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
+use crate::last_known_good;
 use crate::proxy::renderer::put_shared;
-use crate::report::{PartPlace, Report};
+use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::tls::secret::trusted;
 use crate::tls::{CaBundle, SecretName};
 
 /// Authorities that something asks for.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Asked {
+pub(super) struct ReferencedCas {
     pub(super) own_mesh: bool,
     pub(super) all_meshes: bool,
 }
@@ -23,14 +23,14 @@ pub(super) struct Asked {
 /// Makes the secrets of the parts these certificates, and the authorities that are asked for. An authority that cannot
 /// be read is reported.
 pub(super) fn put(
-    shape: &GatewayShape,
-    asked: Asked,
-    mut wanted: BTreeMap<SecretName, Arc<Part>>,
-    parts: &mut Parts,
-    report: &mut Report,
+    shape: &GatewayGroupView,
+    asked: ReferencedCas,
+    mut wanted: BTreeMap<SecretName, Arc<XdsResource>>,
+    parts: &mut XdsSnapshot,
+    report: &mut RenderDiagnostics,
 ) {
     let own = || shape.ca.as_slice();
-    let mut add = |name: SecretName, all: &[Arc<SecretData>], report: &mut Report| {
+    let mut add = |name: SecretName, all: &[Arc<SecretData>], report: &mut RenderDiagnostics| {
         let bundles = read(shape, &name, all, report);
         if !bundles.is_empty() {
             let part = Arc::new(trusted(&name, &bundles));
@@ -59,16 +59,16 @@ pub(super) fn put(
 
 /// The authorities that can be read.
 fn read(
-    shape: &GatewayShape,
+    shape: &GatewayGroupView,
     name: &SecretName,
     all: &[Arc<SecretData>],
-    report: &mut Report,
+    report: &mut RenderDiagnostics,
 ) -> Vec<CaBundle> {
-    if all.is_empty() && shape.reach.absent == AbsentSecrets::Placeholder {
+    if all.is_empty() && shape.reach.absent == MissingSecretPolicy::Placeholder {
         return vec![CaBundle::placeholder()];
     }
     let mesh = ResourceKey::of::<kinds::Mesh>("", &shape.reach.mesh.name);
-    let place = PartPlace {
+    let place = DiagnosticLocation {
         part: name.as_str(),
         resource: &mesh,
     };
@@ -79,7 +79,7 @@ fn read(
     }
     all.iter()
         .filter_map(|data| {
-            let (bundle, fault) = last_good::read(data, |pem| CaBundle::parse(pem));
+            let (bundle, fault) = last_known_good::read(data, |pem| CaBundle::parse(pem));
             if let Some(reason) = fault {
                 report.error(place, "mtls.backends", reason);
             }

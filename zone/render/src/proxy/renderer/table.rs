@@ -5,35 +5,35 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::gateway::hosts::Host;
+use crate::diagnostics::RenderDiagnostics;
 use crate::gateway::route;
-use crate::part::Part;
-use crate::proxy::renderer::clusters::KnownClusters;
-use crate::proxy::renderer::host::{Context, KnownHost, Uses};
-use crate::report::Report;
+use crate::gateway::virtual_hosts::Host;
+use crate::proxy::renderer::clusters::ClusterCache;
+use crate::proxy::renderer::virtual_host::{CachedVirtualHost, ClusterRefCounts, Context};
+use crate::resource::XdsResource;
 use crate::wire;
 
 /// The table of one group of listeners.
 #[derive(Debug, Default)]
-pub(super) struct KnownTable {
+pub(super) struct CachedRouteTable {
     /// Whether it was put together before.
     written: bool,
     secure: bool,
     /// By hostname.
-    hosts: BTreeMap<String, KnownHost>,
+    hosts: BTreeMap<String, CachedVirtualHost>,
     /// Clusters that the route configuration uses, and how often.
     used: BTreeMap<Arc<str>, usize>,
 }
 
-impl KnownTable {
+impl CachedRouteTable {
     /// Makes the hosts these; the route configuration, unless it is what it was.
     pub(super) fn update(
         &mut self,
         context: Context<'_>,
         hosts: &[Host<'_>],
-        clusters: &mut KnownClusters,
-    ) -> Option<Part> {
-        let mut uses = Uses {
+        clusters: &mut ClusterCache,
+    ) -> Option<XdsResource> {
+        let mut uses = ClusterRefCounts {
             all: clusters,
             here: &mut self.used,
         };
@@ -54,7 +54,7 @@ impl KnownTable {
             if let Some(known) = self.hosts.get_mut(&host.hostname) {
                 changed |= known.update(host, context, &mut uses);
             } else {
-                let mut known = KnownHost::new(host);
+                let mut known = CachedVirtualHost::new(host);
                 known.update(host, context, &mut uses);
                 self.hosts.insert(host.hostname.clone(), known);
                 changed = true;
@@ -62,7 +62,7 @@ impl KnownTable {
         }
         changed.then(|| {
             let body = self.write(context);
-            Part::from_body(context.part, body).with_clusters(self.used.keys().cloned())
+            XdsResource::from_body(context.part, body).with_clusters(self.used.keys().cloned())
         })
     }
 
@@ -82,7 +82,11 @@ impl KnownTable {
             }
         }
         let body = Bytes::from(body);
-        let rows = self.hosts.values_mut().rev().flat_map(KnownHost::rows_mut);
+        let rows = self
+            .hosts
+            .values_mut()
+            .rev()
+            .flat_map(CachedVirtualHost::rows_mut);
         for (row, start) in rows.zip(starts) {
             row.body = body.slice(start..start + row.body.len());
         }
@@ -90,8 +94,8 @@ impl KnownTable {
     }
 
     /// Takes back all uses of clusters.
-    pub(super) fn forget(mut self, clusters: &mut KnownClusters) {
-        let mut uses = Uses {
+    pub(super) fn forget(mut self, clusters: &mut ClusterCache) {
+        let mut uses = ClusterRefCounts {
             all: clusters,
             here: &mut self.used,
         };
@@ -101,7 +105,12 @@ impl KnownTable {
     }
 
     /// Repeats what is wrong or surprising; `name` is the route configuration's.
-    pub(super) fn report(&self, name: &str, clusters: &KnownClusters, report: &mut Report) {
+    pub(super) fn report(
+        &self,
+        name: &str,
+        clusters: &ClusterCache,
+        report: &mut RenderDiagnostics,
+    ) {
         let nobody = clusters.some_have_nobody();
         for host in self.hosts.values() {
             host.report(report);
@@ -113,7 +122,7 @@ impl KnownTable {
 }
 
 /// A virtual host but for its rows, or with what it has instead of them.
-fn head(hostname: &str, host: &KnownHost, secure: bool) -> Vec<u8> {
+fn head(hostname: &str, host: &CachedVirtualHost, secure: bool) -> Vec<u8> {
     if host.misdirected {
         return route::misdirected(hostname);
     }

@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_mesh::{GatewayShape, ListenerView};
+use torii_mesh::{GatewayGroupView, ListenerView};
 use torii_resource::tags::Tags;
 
-use crate::gateway::action::Spot;
-use crate::gateway::governed::{self, Connections};
+use crate::diagnostics::{DiagnosticLocation, RenderDiagnostics};
+use crate::gateway::action::ClusterRefSite;
 use crate::gateway::listener::Group;
 use crate::gateway::plan::TcpTarget;
-use crate::proxy::renderer::clusters::{KnownClusters, Use};
-use crate::reach::name;
-use crate::report::{PartPlace, Report};
+use crate::gateway::policies::{self, TcpPolicies};
+use crate::proxy::renderer::clusters::{ClusterCache, ClusterUse};
+use crate::upstream::name;
 
 /// The target of one group of listeners, and what it was made of.
 #[derive(Debug, Default)]
-pub(super) struct KnownTarget {
+pub(super) struct CachedTcpTarget {
     /// Clusters that were counted.
     uses: Vec<Arc<str>>,
 }
@@ -26,18 +26,18 @@ struct Backend<'a> {
     listener: &'a ListenerView,
     destination: &'a Tags,
     weight: u32,
-    place: PartPlace<'a>,
-    spot: Spot,
+    place: DiagnosticLocation<'a>,
+    spot: ClusterRefSite,
 }
 
-impl KnownTarget {
+impl CachedTcpTarget {
     /// Finds where the group sends now; nothing when nowhere.
     pub(super) fn update(
         &mut self,
         group: &Group<'_>,
-        shape: &GatewayShape,
-        clusters: &mut KnownClusters,
-        report: &mut Report,
+        shape: &GatewayGroupView,
+        clusters: &mut ClusterCache,
+        report: &mut RenderDiagnostics,
     ) -> TcpTarget {
         let before = std::mem::take(&mut self.uses);
         let mut weights: BTreeMap<Arc<str>, u32> = BTreeMap::new();
@@ -48,14 +48,14 @@ impl KnownTarget {
             };
             let tags = &one.listener.tags;
             let cluster: Arc<str> = Arc::from(name::cluster(service, one.destination, tags));
-            clusters.take((&cluster, Use::Tcp), one.destination, tags, shape);
+            clusters.take((&cluster, ClusterUse::Tcp), one.destination, tags, shape);
             self.uses.push(cluster.clone());
             let weight = weights.entry(cluster).or_default();
             *weight = weight.saturating_add(one.weight);
         }
         // After the new ones are counted, so that nothing that stays goes and comes back.
         for cluster in before {
-            clusters.release(&cluster, Use::Tcp);
+            clusters.release(&cluster, ClusterUse::Tcp);
         }
         TcpTarget {
             weights: weights.into_iter().collect(),
@@ -64,8 +64,12 @@ impl KnownTarget {
     }
 
     /// Reports backends that nobody serves.
-    pub(super) fn report_nobody(group: &Group<'_>, clusters: &KnownClusters, report: &mut Report) {
-        for one in backends(group, &mut Report::default()) {
+    pub(super) fn report_nobody(
+        group: &Group<'_>,
+        clusters: &ClusterCache,
+        report: &mut RenderDiagnostics,
+    ) {
+        for one in backends(group, &mut RenderDiagnostics::default()) {
             let Some(service) = name::service(one.destination) else {
                 continue;
             };
@@ -77,20 +81,20 @@ impl KnownTarget {
     }
 
     /// Takes back all uses of clusters.
-    pub(super) fn forget(self, clusters: &mut KnownClusters) {
+    pub(super) fn forget(self, clusters: &mut ClusterCache) {
         for cluster in self.uses {
-            clusters.release(&cluster, Use::Tcp);
+            clusters.release(&cluster, ClusterUse::Tcp);
         }
     }
 }
 
 /// The backends of all routes of a group that get any traffic. Absent weights are 1 each where all are absent, in a
 /// rule; a zero among others gets nothing (choices §1).
-fn backends<'a>(group: &'a Group<'_>, report: &mut Report) -> Vec<Backend<'a>> {
+fn backends<'a>(group: &'a Group<'_>, report: &mut RenderDiagnostics) -> Vec<Backend<'a>> {
     let mut found = Vec::new();
     for (_, listener) in &group.listeners {
         for route in &listener.routes {
-            let place = PartPlace {
+            let place = DiagnosticLocation {
                 part: &group.routes,
                 resource: &route.key,
             };
@@ -112,7 +116,7 @@ fn backends<'a>(group: &'a Group<'_>, report: &mut Report) -> Vec<Backend<'a>> {
                             destination,
                             weight,
                             place,
-                            spot: Spot::Tcp(i, n),
+                            spot: ClusterRefSite::Tcp(i, n),
                         });
                     }
                 }
@@ -123,7 +127,7 @@ fn backends<'a>(group: &'a Group<'_>, report: &mut Report) -> Vec<Backend<'a>> {
 }
 
 /// From the policy that governs all destinations of the group (policies §3.4).
-fn connections(backends: &[Backend<'_>]) -> Connections {
+fn connections(backends: &[Backend<'_>]) -> TcpPolicies {
     let backends = backends.iter();
-    governed::connections(backends.map(|one| (one.destination, &*one.listener.policies)))
+    policies::connections(backends.map(|one| (one.destination, &*one.listener.policies)))
 }

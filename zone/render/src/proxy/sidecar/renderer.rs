@@ -4,38 +4,38 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_mesh::{Reach, SidecarView};
+use torii_mesh::{SidecarView, UpstreamView};
 
-use crate::interner::PartInterner;
-use crate::lasting::{divided, lasting_sidecar};
-use crate::part::{Part, Parts, Rendered, TypeUrl};
-use crate::program::Program;
-use crate::proxy::client;
-use crate::proxy::outbounds::{MadeOutbound, OutboundPlace};
+use crate::dp_features::DataplaneFeatures;
+use crate::ecds::{divided, lasting_sidecar};
+use crate::interner::XdsInterner;
+use crate::proxy::outbound;
+use crate::proxy::outbound_cache::{OutboundKey, RenderedOutbound};
 use crate::proxy::renderer::ProxyIdentity;
 use crate::proxy::sidecar::WholeSidecar;
+use crate::resource::{Rendered, TypeUrl, XdsResource, XdsSnapshot};
 
 /// Renders what one proxy beside an application gets, in a form that keeps connections, and makes anew only the outbounds that
 /// lead to services with other instances than the last time. Whatever else is new: everything.
 #[derive(Debug, Default)]
 pub struct SidecarRenderer {
     last: Option<Box<Last>>,
-    interner: PartInterner,
+    interner: XdsInterner,
 }
 
 #[derive(Debug)]
 struct Last {
     view: SidecarView,
     identity: Option<Arc<ProxyIdentity>>,
-    program: Program,
+    program: DataplaneFeatures,
     /// Configuration of the proxy, whose parts are in the lasting form.
     whole: WholeSidecar,
-    interner: PartInterner,
+    interner: XdsInterner,
 }
 
 impl SidecarRenderer {
     /// The same; what other proxies have alike is kept once.
-    pub fn sharing(&mut self, interner: &PartInterner) -> &mut Self {
+    pub fn sharing(&mut self, interner: &XdsInterner) -> &mut Self {
         self.interner = interner.clone();
         self
     }
@@ -47,7 +47,7 @@ impl SidecarRenderer {
         &mut self,
         view: SidecarView,
         identity: Option<Arc<ProxyIdentity>>,
-        program: Program,
+        program: DataplaneFeatures,
     ) -> Rendered {
         let known = self.last.take().and_then(|mut last| {
             let same = last.identity == identity && last.program == program;
@@ -87,8 +87,8 @@ impl Last {
         let Some(changes) = view.changes_since(&self.view) else {
             return false;
         };
-        let gone = client::places(&self.view, &changes.names);
-        let new = client::places(view, &changes.names);
+        let gone = outbound::places(&self.view, &changes.names);
+        let new = outbound::places(view, &changes.names);
         let outbounds = &self.whole.outbounds;
         let Some(mut places) = outbounds
             .leading_to(&changes.services)
@@ -103,8 +103,8 @@ impl Last {
             return true;
         }
         // What they were is not kept: a few are made quickly.
-        let before = client::made(&self.view, &self.program, &places);
-        let now = client::made(view, &self.program, &places);
+        let before = outbound::made(&self.view, &self.program, &places);
+        let now = outbound::made(view, &self.program, &places);
         let mut all = places.into_iter().zip(before.into_iter().zip(now));
         let replaced = all.all(|(place, (before, now))| {
             let fits = now.has_places_of(&before);
@@ -124,7 +124,7 @@ impl Last {
         if places.iter().any(|place| outbounds.has_faults(place)) {
             return false;
         }
-        let Some(made) = client::assignments(view, &self.program, places) else {
+        let Some(made) = outbound::assignments(view, &self.program, places) else {
             return false;
         };
         let of = TypeUrl::Endpoint;
@@ -137,7 +137,7 @@ impl Last {
         true
     }
 
-    fn replace(&mut self, place: &OutboundPlace, before: MadeOutbound, now: MadeOutbound) {
+    fn replace(&mut self, place: &OutboundKey, before: RenderedOutbound, now: RenderedOutbound) {
         let interner = &self.interner;
         let WholeSidecar {
             parts, outbounds, ..
@@ -157,8 +157,8 @@ impl Last {
 
     /// Takes the outbounds of names out that are not there any more, and puts new ones in. False as above.
     fn follow_names(&mut self, view: &SidecarView, gone: &Places, new: &Places) -> bool {
-        let before = client::made(&self.view, &self.program, gone);
-        let now = client::made(view, &self.program, new);
+        let before = outbound::made(&self.view, &self.program, gone);
+        let now = outbound::made(view, &self.program, new);
         let outbounds = &mut self.whole.outbounds;
         let mut leaving = gone.iter().zip(&before);
         if !leaving.all(|(place, made)| outbounds.leave(place, made)) {
@@ -172,13 +172,13 @@ impl Last {
         if !all.all(|(place, made)| self.put_in(view, place, made)) {
             return false;
         }
-        let [before, now] = [&self.view, view].map(|view| client::resolver(view, &self.program));
+        let [before, now] = [&self.view, view].map(|view| outbound::resolver(view, &self.program));
         replace_listener((&mut self.whole.parts, &self.interner), before, now);
         true
     }
 
     /// Takes out what an outbound had that is not there any more. Of what others have too, the last one's counts.
-    fn take_out(&mut self, view: &SidecarView, made: MadeOutbound) -> bool {
+    fn take_out(&mut self, view: &SidecarView, made: RenderedOutbound) -> bool {
         let mut others = None;
         for ((of, name), part) in by_name(made.parts) {
             let WholeSidecar {
@@ -201,7 +201,7 @@ impl Last {
                     let Some(places) = outbounds.leading_to(&made.services) else {
                         return false;
                     };
-                    let others_made = client::made(view, &self.program, &places);
+                    let others_made = outbound::made(view, &self.program, &places);
                     others.insert(having(places, others_made))
                 }
             };
@@ -222,7 +222,7 @@ impl Last {
     }
 
     /// Puts in what a new outbound has.
-    fn put_in(&mut self, view: &SidecarView, place: &OutboundPlace, made: MadeOutbound) -> bool {
+    fn put_in(&mut self, view: &SidecarView, place: &OutboundKey, made: RenderedOutbound) -> bool {
         let outbounds = &mut self.whole.outbounds;
         let Some(places) = outbounds.leading_to(&made.services) else {
             return false;
@@ -245,7 +245,7 @@ impl Last {
                 continue;
             }
             let others = others.get_or_insert_with(|| {
-                let others = client::made(view, &self.program, &places);
+                let others = outbound::made(view, &self.program, &places);
                 having(places.clone(), others)
             });
             let owners = others.remove(&(of, name.clone())).unwrap_or_default();
@@ -277,7 +277,7 @@ fn have_other_instances(
     };
     let apart = before.across.is_empty() && now.across.is_empty();
     let (before, now) = (&before.reach, &now.reach);
-    let spoken = |reach: &Reach, name: &str| {
+    let spoken = |reach: &UpstreamView, name: &str| {
         let service = reach.services.get(name)?;
         (!service.endpoints.is_empty()).then_some(service.protocol)
     };
@@ -291,11 +291,11 @@ fn have_other_instances(
         })
 }
 
-type Places = BTreeSet<OutboundPlace>;
+type Places = BTreeSet<OutboundKey>;
 type PartKey = (TypeUrl, String);
 
 /// The parts of an outbound: of several with one name the last one counts.
-fn by_name(parts: Vec<(TypeUrl, Part)>) -> BTreeMap<PartKey, Part> {
+fn by_name(parts: Vec<(TypeUrl, XdsResource)>) -> BTreeMap<PartKey, XdsResource> {
     let named = parts.into_iter();
     named
         .map(|(of, part)| ((of, part.name.clone()), part))
@@ -305,8 +305,8 @@ fn by_name(parts: Vec<(TypeUrl, Part)>) -> BTreeMap<PartKey, Part> {
 /// Outbounds that have each part, and as what.
 fn having(
     places: Places,
-    made: Vec<MadeOutbound>,
-) -> BTreeMap<PartKey, BTreeMap<OutboundPlace, Part>> {
+    made: Vec<RenderedOutbound>,
+) -> BTreeMap<PartKey, BTreeMap<OutboundKey, XdsResource>> {
     let mut all: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
     for (place, made) in places.into_iter().zip(made) {
         for (key, part) in by_name(made.parts) {
@@ -318,11 +318,11 @@ fn having(
 
 /// Puts what a listener has become into the place of what the former one had. What is the same stays.
 fn replace_listener(
-    (parts, interner): (&mut Parts, &PartInterner),
-    before: Option<Part>,
-    now: Option<Part>,
+    (parts, interner): (&mut XdsSnapshot, &XdsInterner),
+    before: Option<XdsResource>,
+    now: Option<XdsResource>,
 ) {
-    let lasting = |whole: Option<Part>| {
+    let lasting = |whole: Option<XdsResource>| {
         let Some(whole) = whole else {
             return Vec::new();
         };

@@ -7,7 +7,7 @@ use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_resource::tags::SERVICE;
 
 use super::*;
-use crate::part::TypeUrl;
+use crate::resource::TypeUrl;
 
 const CA: &str = include_str!("../../../tests/tls/secp384r1.crt");
 const CERTIFICATE: &str = include_str!("../../../tests/tls/prime256v1.crt");

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use torii_proto::descriptor;
 
 use super::*;
-use crate::part::TypeUrl;
+use crate::resource::TypeUrl;
 
 const RSA: &str = include_str!("../../../tests/tls/rsa-2048.crt");
 const RSA_KEY: &str = include_str!("../../../tests/tls/rsa-2048.key");
@@ -16,7 +16,7 @@ fn certificate(certificate: &str, key: &str) -> ServerCertificate {
     ServerCertificate::parse(format!("{certificate}{key}").as_bytes()).unwrap()
 }
 
-fn written(part: &Part) -> Value {
+fn written(part: &XdsResource) -> Value {
     descriptor::to_json(TypeUrl::Secret.as_str(), &part.body).unwrap()
 }
 
@@ -29,7 +29,7 @@ fn base64(text: &str) -> String {
             ..TlsCertificate::default()
         })),
     };
-    let json = written(&Part::new("x", &secret));
+    let json = written(&XdsResource::new("x", &secret));
     json["tlsCertificate"]["privateKey"]["inlineBytes"]
         .as_str()
         .unwrap()
@@ -108,7 +108,7 @@ fn an_identity_is_inline_bytes() {
             "privateKey": {"inlineBytes": base64(RSA_KEY)},
         },
     });
-    let part = identity("m", RSA, &SecretText::new(RSA_KEY));
+    let part = identity("m", RSA, &SecretString::new(RSA_KEY));
     assert_eq!(part.name, "identity_cert:secret:m");
     assert_eq!(written(&part), expected);
 }

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use torii_mesh::{HostAddresses, Index, ProxyId, SidecarView, Touched};
-use torii_names::{AddressLease, AddressLeases, AddressRanges, VipRanges};
-use torii_render::tls::SecretText;
+use torii_mesh::{AffectedProxies, HostAddresses, Index, ProxyId, SidecarView};
+use torii_render::tls::SecretString;
 use torii_render::{
-    Program, ProxyIdentity, Resolver, SidecarRenderer, lasting_sidecar, render_sidecar,
+    DataplaneFeatures, DnsMode, ProxyIdentity, SidecarRenderer, lasting_sidecar, render_sidecar,
 };
 use torii_resource::{Resource, ResourceKey};
+use torii_vip::{ActiveVipCidrs, VipCidrs, VipLease, VipLeases};
 
 use super::{around, parts, resource};
 use crate::support::changes;
@@ -198,21 +198,21 @@ fn change_of(address: u8, lease: Option<(&str, bool)>) -> (ResourceKey, Option<A
         6.. => Ipv4Addr::new(198, 18, 0, address),
         _ => Ipv4Addr::new(240, 0, 0, address),
     };
-    let lease = lease.map(|(name, unused)| AddressLease {
+    let lease = lease.map(|(name, unused)| VipLease {
         name: name.into(),
         unused_since: unused.then_some(jiff::Timestamp::UNIX_EPOCH),
         lingers: unused,
-        origin: torii_names::NameOrigin::default(),
+        origin: torii_vip::HostnameOrigin::default(),
     });
     let resource = lease.map(|lease| Arc::new(lease.resource(address)));
-    (AddressLeases::key(address), resource)
+    (VipLeases::key(address), resource)
 }
 
 fn chosen(range: &str, were_used: bool) -> (ResourceKey, Option<Arc<Resource>>) {
-    let chosen = VipRanges::read([range]).unwrap();
-    let ranges = AddressRanges::default();
+    let chosen = VipCidrs::read([range]).unwrap();
+    let ranges = ActiveVipCidrs::default();
     let ranges = ranges.succeeded_by(chosen, were_used, jiff::Timestamp::UNIX_EPOCH);
-    (AddressRanges::key(), Some(Arc::new(ranges.resource())))
+    (ActiveVipCidrs::key(), Some(Arc::new(ranges.resource())))
 }
 
 /// View of a proxy in an index that has seen nothing else but instances of services that have gone since.
@@ -247,7 +247,7 @@ fn put(
     state: &mut BTreeMap<ResourceKey, Arc<Resource>>,
     index: &mut Index,
     (key, resource): (ResourceKey, Option<Arc<Resource>>),
-) -> Touched {
+) -> AffectedProxies {
     match &resource {
         Some(resource) => state.insert(key.clone(), resource.clone()),
         None => state.remove(&key),
@@ -259,7 +259,7 @@ fn identity(number: u8) -> Option<Arc<ProxyIdentity>> {
     (number > 0).then(|| {
         Arc::new(ProxyIdentity {
             chain: format!("chain {number}"),
-            key: SecretText::new("key"),
+            key: SecretString::new("key"),
         })
     })
 }
@@ -283,7 +283,7 @@ proptest! {
         let mut state: BTreeMap<_, _> = beginning.collect();
         let mut hosts = HostAddresses::new();
         let mut renderers: BTreeMap<ProxyId, SidecarRenderer> = BTreeMap::new();
-        let (mut number, mut program) = (1, Program::default());
+        let (mut number, mut program) = (1, DataplaneFeatures::default());
         // What each proxy was given last, as long as nobody says that it may get something else.
         let mut untouched = BTreeMap::new();
         for (step, render) in steps {
@@ -301,12 +301,12 @@ proptest! {
                 Step::Identity(other) => {
                     number = other;
                     untouched.clear();
-                    Touched::default()
+                    AffectedProxies::default()
                 }
                 Step::Resolver(there) => {
-                    program.resolver = there.then_some(Resolver::Port(15_053));
+                    program.resolver = there.then_some(DnsMode::Port(15_053));
                     untouched.clear();
-                    Touched::default()
+                    AffectedProxies::default()
                 }
             };
             untouched.retain(|id, _| !touched.sidecars.contains(id) && !touched.gone.contains(id));

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use torii_proto::descriptor;
-use torii_render::tls::{CaBundle, SecretText, secret};
+use torii_render::tls::{CaBundle, SecretString, secret};
 use torii_render::{Rendered, TypeUrl};
 
 use super::{ALLOW_WEB, DELAY, LIMIT, OFF, PERMISSIVE, STRICT, dataplane, rendered};
@@ -14,7 +14,7 @@ fn bootstrap(rendered: &Rendered) -> Value {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tls/");
     let read = |name: &str| std::fs::read_to_string(format!("{folder}{name}")).unwrap();
     let ca = CaBundle::parse(read("rsa-2048.crt").as_bytes()).unwrap();
-    let key = SecretText::new(read("prime256v1.key"));
+    let key = SecretString::new(read("prime256v1.key"));
     let secrets = [
         secret::identity("default", &read("prime256v1.crt"), &key),
         secret::ca("default", &ca),

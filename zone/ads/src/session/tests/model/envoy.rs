@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use proptest::prelude::*;
 
 use super::super::*;
-use crate::session::gate::warm_with_endpoints;
+use crate::session::warming::warm_with_endpoints;
 
-pub(super) fn says(part: &Part, word: &str) -> bool {
+pub(super) fn says(part: &XdsResource, word: &str) -> bool {
     part.body
         .windows(word.len())
         .any(|window| window == word.as_bytes())
@@ -17,23 +17,23 @@ pub(super) fn says(part: &Part, word: &str) -> bool {
 pub(super) struct OneCluster {
     pub(super) active: bool,
     pub(super) warming: bool,
-    pub(super) part: Option<Arc<Part>>,
+    pub(super) part: Option<Arc<XdsResource>>,
 }
 
 /// An Envoy on a stream, as far as it matters here.
 #[derive(Default)]
 pub(super) struct Envoy {
     pub(super) clusters: BTreeMap<String, OneCluster>,
-    pub(super) endpoints: BTreeMap<String, Arc<Part>>,
-    pub(super) listeners: BTreeMap<String, Arc<Part>>,
-    pub(super) routes: BTreeMap<String, Arc<Part>>,
+    pub(super) endpoints: BTreeMap<String, Arc<XdsResource>>,
+    pub(super) listeners: BTreeMap<String, Arc<XdsResource>>,
+    pub(super) routes: BTreeMap<String, Arc<XdsResource>>,
     pub(super) asked_endpoints: BTreeSet<String>,
     pub(super) asked_routes: BTreeSet<String>,
-    pub(super) scopes: BTreeMap<String, Arc<Part>>,
+    pub(super) scopes: BTreeMap<String, Arc<XdsResource>>,
     pub(super) asked_scopes: bool,
     /// Whether it has asked for them on this stream.
     pub(super) knows_scopes: bool,
-    pub(super) extensions: BTreeMap<String, Arc<Part>>,
+    pub(super) extensions: BTreeMap<String, Arc<XdsResource>>,
     pub(super) asked_extensions: BTreeSet<String>,
     /// Clusters of which a version was rejected, or whose warming nobody has to wait for.
     pub(super) excused: BTreeSet<String>,
@@ -100,7 +100,7 @@ impl Envoy {
     fn upsert(
         &mut self,
         of: TypeUrl,
-        part: &Arc<Part>,
+        part: &Arc<XdsResource>,
         late: &mut Vec<SessionRequest>,
     ) -> Result<(), TestCaseError> {
         match of {
@@ -181,7 +181,7 @@ impl Envoy {
         }
     }
 
-    fn check_warm(&self, part: &Part) -> Result<(), TestCaseError> {
+    fn check_warm(&self, part: &XdsResource) -> Result<(), TestCaseError> {
         for name in &part.clusters {
             let one = self.clusters.get(name.as_ref());
             let excused = self.excused.contains(name.as_ref());
@@ -195,7 +195,7 @@ impl Envoy {
     }
 
     /// Lets go of what only this listener asked for.
-    fn let_go(&mut self, listener: Option<&Arc<Part>>, late: &mut Vec<SessionRequest>) {
+    fn let_go(&mut self, listener: Option<&Arc<XdsResource>>, late: &mut Vec<SessionRequest>) {
         for name in listener.iter().flat_map(|gone| &gone.extensions) {
             let mut others = self.listeners.values();
             if !others.any(|other| other.extensions.contains(name)) {
@@ -282,7 +282,7 @@ impl Envoy {
                 .filter(|(_, one)| one.warming)
                 .map(|(name, _)| name.clone()),
         );
-        let stated = |parts: Vec<&Arc<Part>>| {
+        let stated = |parts: Vec<&Arc<XdsResource>>| {
             parts
                 .iter()
                 .map(|part| (part.name.clone(), part.version.to_string()))

@@ -1,10 +1,10 @@
 //! Network filters and HTTP filters.
 
 use super::*;
-use crate::policy::envoy_accepts;
+use crate::policy::envoy_validate;
 
 /// Names of the network filters of each chain.
-fn network(parts: &Parts, listener: &str) -> Vec<Vec<String>> {
+fn network(parts: &XdsSnapshot, listener: &str) -> Vec<Vec<String>> {
     let json = json_of(parts, TypeUrl::Listener, listener);
     let chains = json["filterChains"].as_array().unwrap();
     chains
@@ -14,7 +14,7 @@ fn network(parts: &Parts, listener: &str) -> Vec<Vec<String>> {
 }
 
 /// Names of the HTTP filters of each chain.
-fn http(parts: &Parts, listener: &str) -> Vec<Vec<String>> {
+fn http(parts: &XdsSnapshot, listener: &str) -> Vec<Vec<String>> {
     let json = json_of(parts, TypeUrl::Listener, listener);
     let chains = json["filterChains"].as_array().unwrap();
     let filters = chains
@@ -208,5 +208,5 @@ fn envoy_takes_a_patched_listener() {
   - cluster: {match: {origin: gateway}, operation: patch, value: '{circuitBreakers: {thresholds: [{maxRetries: 7}]}}'}",
     );
     let clusters = ["blue", "local"].map(|name| json_of(&parts, TypeUrl::Cluster, name));
-    envoy_accepts::assert_accepted(&[json_of(&parts, TypeUrl::Listener, "inbound")], &clusters);
+    envoy_validate::assert_accepted(&[json_of(&parts, TypeUrl::Listener, "inbound")], &clusters);
 }

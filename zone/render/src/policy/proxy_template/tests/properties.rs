@@ -38,7 +38,7 @@ proptest! {
         for ((of, part), (_, again)) in one.iter().zip(other.iter()) {
             prop_assert_eq!(&part.body, &again.body);
             let uses = references::of(of, &part.body).unwrap();
-            let known = uses.of_part(Part::from_body(&part.name, part.body.clone()));
+            let known = uses.of_part(XdsResource::from_body(&part.name, part.body.clone()));
             prop_assert_eq!(&**part, &known);
         }
         prop_assert_eq!(one.len(), other.len());

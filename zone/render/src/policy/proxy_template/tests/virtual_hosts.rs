@@ -2,11 +2,11 @@
 
 use super::*;
 
-fn hosts(parts: &Parts) -> Vec<String> {
+fn hosts(parts: &XdsSnapshot) -> Vec<String> {
     names_of(&json_of(parts, TypeUrl::Route, ROUTES))
 }
 
-fn inline_hosts(parts: &Parts) -> Vec<String> {
+fn inline_hosts(parts: &XdsSnapshot) -> Vec<String> {
     let listener = json_of(parts, TypeUrl::Listener, "inbound");
     names_of(&listener["filterChains"][0]["filters"][0]["typedConfig"]["routeConfig"])
 }

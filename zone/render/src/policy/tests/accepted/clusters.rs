@@ -16,7 +16,7 @@ use torii_resource::kinds;
 
 use super::{FRACTIONS, TIMES, U32, timeouts};
 use crate::policy::tests::spec;
-use crate::policy::timeout::Times;
+use crate::policy::timeout::Timeouts;
 use crate::policy::{circuit_breaker, health_check};
 use crate::wire;
 
@@ -133,7 +133,7 @@ fn checks(clusters: &mut Clusters, log: &Path) {
 fn timed(clusters: &mut Clusters) {
     for spec in timeouts() {
         clusters.add(|cluster| {
-            let times = Times::at_gateway(&[&spec], Protocol::Grpc);
+            let times = Timeouts::at_gateway(&[&spec], Protocol::Grpc);
             cluster.connect_timeout = Some(times.connect);
             let options = HttpProtocolOptions {
                 common_http_protocol_options: Some(Common {

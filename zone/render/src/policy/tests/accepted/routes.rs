@@ -15,7 +15,7 @@ use torii_resource::kinds;
 
 use super::{FRACTIONS, TIMES, U32, timeouts};
 use crate::policy::tests::spec;
-use crate::policy::timeout::Times;
+use crate::policy::timeout::Timeouts;
 use crate::policy::{fault_injection, rate_limit, retry};
 
 fn retries() -> Vec<kuma::Retry> {
@@ -146,7 +146,7 @@ pub(super) fn all() -> RouteConfiguration {
     let mut routes = Vec::new();
     for spec in timeouts() {
         routes.push(route(|action| {
-            let times = Times::at_gateway(&[&spec], Protocol::Grpc);
+            let times = Timeouts::at_gateway(&[&spec], Protocol::Grpc);
             action.timeout = Some(times.request);
             action.idle_timeout = Some(times.stream_idle);
         }));

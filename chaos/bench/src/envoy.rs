@@ -1,0 +1,77 @@
+//! An Envoy for the floor's server.
+
+use std::error::Error;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+/// An Envoy that is told nothing but where its server is.
+#[derive(Debug)]
+pub struct Envoy {
+    pub child: Child,
+    _folder: tempfile::TempDir,
+}
+
+impl Envoy {
+    /// Starts it; `binary` is Envoy's.
+    pub fn start(binary: &Path, server: SocketAddr) -> Result<Self, Box<dyn Error>> {
+        let folder = tempfile::tempdir()?;
+        let file = folder.path().join("bootstrap.json");
+        std::fs::write(&file, bootstrap(server).to_string())?;
+        let child = Command::new(binary)
+            .arg("-c")
+            .arg(&file)
+            .args([
+                "--disable-hot-restart",
+                "--concurrency",
+                "1",
+                "--log-level",
+                "error",
+            ])
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()?;
+        Ok(Self {
+            child,
+            _folder: folder,
+        })
+    }
+}
+
+impl Drop for Envoy {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+fn bootstrap(server: SocketAddr) -> serde_json::Value {
+    let ads =
+        serde_json::json!({"ads": {}, "resourceApiVersion": "V3", "initialFetchTimeout": "0s"});
+    serde_json::json!({
+        "node": {"id": "default.floor", "cluster": "floor"},
+        "dynamicResources": {
+            "adsConfig": {
+                "apiType": "DELTA_GRPC",
+                "transportApiVersion": "V3",
+                "grpcServices": [{"envoyGrpc": {"clusterName": "ads"}}],
+            },
+            "cdsConfig": ads,
+            "ldsConfig": ads,
+        },
+        "staticResources": {"clusters": [{
+            "name": "ads",
+            "type": "STATIC",
+            "connectTimeout": "1s",
+            "typedExtensionProtocolOptions": {
+                "envoy.extensions.upstreams.http.v3.HttpProtocolOptions": {
+                    "@type": "type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions",
+                    "explicitHttpConfig": {"http2ProtocolOptions": {}},
+                },
+            },
+            "loadAssignment": {"clusterName": "ads", "endpoints": [{"lbEndpoints": [{"endpoint": {"address":
+                {"socketAddress": {"address": server.ip().to_string(), "portValue": server.port()}}}}]}]},
+        }]},
+    })
+}

@@ -1,0 +1,16 @@
+//! Helpers shared by the system benchmarks in `benches/`. Run them with `make bench`.
+
+#![allow(
+    missing_docs,
+    missing_debug_implementations,
+    clippy::unwrap_used,
+    clippy::expect_used,
+    reason = "benchmark helpers"
+)]
+
+pub mod client;
+pub mod envoy;
+pub mod figures;
+pub mod floor;
+pub mod prepared;
+pub mod probe;

@@ -1,0 +1,44 @@
+//! Configuration that the gateway `floor` gets for these documents, from the very generators that zones run.
+
+use std::error::Error;
+use std::sync::Arc;
+
+use torii_mesh::{Index, ProxyId};
+use torii_render::{XdsSnapshot, render_gateway};
+use torii_resource::admission::admit;
+use torii_resource::format::universal;
+use torii_resource::{Mode, Resource, Revision, Stamp};
+
+/// All of its parts.
+pub fn parts(documents: &[String]) -> Result<XdsSnapshot, Box<dyn Error>> {
+    let mode = Mode::Zone("floor".to_owned());
+    let mut index = Index::new("floor");
+    for (number, document) in documents.iter().enumerate() {
+        for document in universal::parse(document, "bench")? {
+            let parsed = document.resource;
+            // Written by nobody: a zone would refuse the kinds of the global, the index does not.
+            let admitted =
+                admit(&parsed, None, &mode).map_err(|violations| violations.to_string())?;
+            let stamp = Stamp {
+                revision: Revision(number as u64 + 1),
+                ..Stamp::default()
+            };
+            let resource = Resource {
+                key: parsed.key.clone(),
+                labels: admitted.labels,
+                spec: admitted.spec,
+                created: stamp,
+                modified: stamp,
+            };
+            index.apply([(parsed.key, Some(Arc::new(resource)))]);
+        }
+    }
+    let id = ProxyId {
+        mesh: "default".to_owned(),
+        name: "floor".to_owned(),
+    };
+    let view = index
+        .view(&id)
+        .ok_or("the floor's gateway is not in the index")?;
+    Ok(render_gateway(&view).parts)
+}

@@ -1,0 +1,49 @@
+//! The commands: a file a verb. Each asks the API, a pure crate or a module of this crate, and prints.
+
+use crate::error::Failure;
+use crate::output::{Terminal, error};
+use torii_client::RestClient;
+use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
+
+mod admin_token;
+pub(crate) mod apply;
+pub(crate) mod audit;
+pub(crate) mod completions;
+pub(crate) mod context;
+pub(crate) mod delete;
+pub(crate) mod demo;
+pub(crate) mod demo_app;
+pub(crate) mod describe;
+pub(crate) mod diff;
+pub(crate) mod dp;
+pub(crate) mod edit;
+pub(crate) mod exec_child;
+pub(crate) mod explain;
+pub(crate) mod generate;
+pub(crate) mod get;
+pub(crate) mod global;
+mod initial_context;
+pub(crate) mod inspect;
+pub(crate) mod install;
+mod kind_arg;
+mod manifests;
+mod proxy_arg;
+mod resource_arg;
+mod server_flags;
+pub(crate) mod status;
+pub(crate) mod tokens;
+pub(crate) mod translate;
+pub(crate) mod undo;
+pub(crate) mod uninstall;
+pub(crate) mod version;
+mod wait;
+pub(crate) mod zone;
+
+/// The control plane that the flags and the context file name.
+fn connect(flags: &ConnectionFlags, terminal: Terminal) -> Result<RestClient, Failure> {
+    let target = ControlPlaneTarget::resolve(flags)?;
+    for warning in &target.warnings {
+        error::warn(warning, terminal);
+    }
+    Ok(RestClient::new(&target)?.telling())
+}

@@ -1,0 +1,18 @@
+//! Output of the CLI: data to standard output, everything else to standard error.
+
+pub(crate) mod age;
+pub(crate) mod data;
+pub(crate) mod error;
+pub(crate) mod expiry;
+pub(crate) mod explanation;
+pub(crate) mod format;
+pub(crate) mod issue;
+pub(crate) mod progress;
+pub(crate) mod status;
+pub(crate) mod table;
+pub(crate) mod terminal;
+
+pub(crate) use data::{OutputFormat, print, print_document, print_on, to_yaml, written};
+pub(crate) use format::DataFormat;
+pub(crate) use terminal::Terminal;
+pub(crate) use torii_client::sanitize;

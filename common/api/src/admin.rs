@@ -1,0 +1,8 @@
+//! Operator endpoints: audit log, backups, key rotation and credential expiry.
+
+pub mod admin_socket;
+pub mod audit;
+pub mod blocked;
+pub mod expiry;
+pub(crate) mod index;
+pub mod maintenance;

@@ -1,0 +1,20 @@
+//! Reading, writing and watching resources, including the single write path.
+
+pub(crate) mod batch;
+pub(crate) mod cascade;
+pub(crate) mod decode;
+pub(crate) mod history;
+pub(crate) mod item;
+pub(crate) mod kri;
+pub(crate) mod ownership;
+pub(crate) mod pagination;
+pub(crate) mod plan;
+pub(crate) mod precondition;
+pub(crate) mod probe_warning;
+pub(crate) mod projected_state;
+pub(crate) mod read;
+pub(crate) mod redact;
+pub mod system_change;
+pub mod vip_changes;
+pub(crate) mod watch;
+pub mod write;

@@ -1,0 +1,297 @@
+//! The services of each mesh, as zones of Kuma want them. In a mesh whose mode is PERMISSIVE they speak TLS to none that is
+//! missing there, and then not across zones either (kds §6.3). PURE.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use prost::Message;
+
+use torii_proto::kuma::mesh::v1alpha1::{KumaResource, kuma_resource};
+use torii_resource::kinds::{Dataplane, ExternalService};
+use torii_resource::meta::label;
+use torii_resource::name::hashed;
+use torii_resource::tags::SERVICE;
+use torii_resource::{Kind as _, Resource};
+
+use crate::key::WireKey;
+use crate::scope::{Changes, SyncEntry, Variant};
+
+/// Kuma's kind. Here nobody stores one.
+pub const SERVICE_INSIGHT: &str = "ServiceInsight";
+const TYPE_URL: &str = "type.googleapis.com/kuma.mesh.v1alpha1.ServiceInsight";
+
+/// Services by mesh.
+#[derive(Clone, Debug)]
+pub struct Services {
+    variant: Variant,
+    meshes: BTreeMap<String, BTreeMap<String, Count>>,
+}
+
+/// Resources that name a service.
+#[derive(Clone, Copy, Debug, Default)]
+struct Count {
+    proxies: usize,
+    external: usize,
+}
+
+/// Kuma's message, as far as it is said.
+#[derive(Clone, PartialEq, Message)]
+struct Insight {
+    #[prost(btree_map = "string, message", tag = "2")]
+    services: BTreeMap<String, Service>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Service {
+    /// Counts of the service's proxies: with none counted, none lacks a certificate.
+    #[prost(message, optional, tag = "2")]
+    dataplanes: Option<Dataplanes>,
+    #[prost(int32, tag = "4")]
+    service_type: i32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+struct Dataplanes {}
+
+/// `service_type` of a service outside of the mesh.
+const EXTERNAL: i32 = 1;
+
+impl Services {
+    /// Collects what these resources name, for zones of this variant.
+    pub fn of<'a>(variant: Variant, resources: impl Iterator<Item = &'a Arc<Resource>>) -> Self {
+        let mut services = Self {
+            variant,
+            meshes: BTreeMap::new(),
+        };
+        for resource in resources {
+            services.count(resource, |count| *count += 1);
+        }
+        services
+    }
+
+    /// Encodes an entry for each mesh that has services.
+    pub fn entries(&self) -> Vec<Arc<SyncEntry>> {
+        let meshes = self.meshes.keys();
+        meshes.filter_map(|mesh| self.entry(mesh)).collect()
+    }
+
+    /// Follows changes of resources, given as before and after. Returns what they change for a zone.
+    pub fn follow<'a>(
+        &mut self,
+        changes: impl Iterator<Item = (Option<&'a Resource>, Option<&'a Resource>)>,
+    ) -> Changes {
+        let mut touched = BTreeSet::new();
+        for (before, after) in changes {
+            let gone = before
+                .filter(|resource| self.count(resource, |count| *count = count.saturating_sub(1)));
+            let new = after.filter(|resource| self.count(resource, |count| *count += 1));
+            touched.extend(
+                gone.into_iter()
+                    .chain(new)
+                    .map(|resource| &resource.key.mesh),
+            );
+        }
+        let mut changes = Changes::default();
+        for mesh in touched {
+            match self.entry(mesh) {
+                Some(entry) => changes.upserts.push(entry),
+                None => changes.removals.push(self.key(mesh)),
+            }
+        }
+        changes
+    }
+
+    /// Counts a resource in or out, and says whether the services of its mesh look different now.
+    fn count(&mut self, resource: &Resource, change: impl Fn(&mut usize)) -> bool {
+        let (names, external) = names(resource);
+        if names.is_empty() {
+            return false;
+        }
+        let services = self.meshes.entry(resource.key.mesh.clone()).or_default();
+        let mut changed = false;
+        for name in names {
+            let count = services.entry(name.clone()).or_default();
+            let before = count.service_type();
+            change(match external {
+                true => &mut count.external,
+                false => &mut count.proxies,
+            });
+            let after = count.service_type();
+            changed |= before != after;
+            if after.is_none() {
+                services.remove(&name);
+            }
+        }
+        changed
+    }
+
+    fn entry(&self, mesh: &str) -> Option<Arc<SyncEntry>> {
+        let services = self.meshes.get(mesh)?;
+        let services: BTreeMap<_, _> = services
+            .iter()
+            .filter_map(|(name, count)| {
+                let service = Service {
+                    dataplanes: Some(Dataplanes {}),
+                    service_type: count.service_type()?,
+                };
+                Some((name.clone(), service))
+            })
+            .collect();
+        if services.is_empty() {
+            return None;
+        }
+        let key = self.key(mesh);
+        let body = KumaResource {
+            meta: Some(kuma_resource::Meta {
+                name: key.name.to_string(),
+                mesh: mesh.to_owned(),
+                version: String::new(),
+                labels: BTreeMap::from([
+                    (label::DISPLAY_NAME.to_owned(), display_name(mesh)),
+                    (label::ORIGIN.to_owned(), "global".to_owned()),
+                ]),
+            }),
+            spec: Some(prost_types::Any {
+                type_url: TYPE_URL.to_owned(),
+                value: Insight { services }.encode_to_vec(),
+            }),
+            status: None,
+        };
+        Some(Arc::new(SyncEntry::new(key, body.encode_to_vec())))
+    }
+
+    fn key(&self, mesh: &str) -> WireKey {
+        let name = display_name(mesh);
+        let name = match self.variant.hashes_names() {
+            true => hashed(mesh, &name, &[]),
+            false => name,
+        };
+        WireKey::new(mesh, &name)
+    }
+}
+
+impl Count {
+    /// `None`: nobody names the service.
+    fn service_type(self) -> Option<i32> {
+        match self {
+            Self { external: 1.., .. } => Some(EXTERNAL),
+            Self { proxies: 1.., .. } => Some(0),
+            _ => None,
+        }
+    }
+}
+
+fn display_name(mesh: &str) -> String {
+    format!("all-services-{mesh}")
+}
+
+/// Names of services in a resource, each once, and whether these are outside of the mesh.
+fn names(resource: &Resource) -> (BTreeSet<String>, bool) {
+    let kind = resource.key.kind.as_str();
+    if kind == Dataplane::DESCRIPTOR.name {
+        let spec = resource.decode::<Dataplane>().unwrap_or_default();
+        let tags = Dataplane::tags(&spec);
+        let names = tags.get(SERVICE).into_iter().flatten();
+        return (names.map(|name| (*name).to_owned()).collect(), false);
+    }
+    if kind == ExternalService::DESCRIPTOR.name {
+        let spec = resource.decode::<ExternalService>().unwrap_or_default();
+        return (spec.tags.get(SERVICE).cloned().into_iter().collect(), true);
+    }
+    (BTreeSet::new(), false)
+}
+
+#[cfg(test)]
+mod tests {
+    use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
+    use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
+    use torii_proto::kuma::mesh::v1alpha1::{self as proto};
+    use torii_resource::{CompactMap, ResourceKey, Stamp};
+
+    use super::*;
+
+    fn resource(kind: &str, name: &str, spec: Vec<u8>) -> Arc<Resource> {
+        Arc::new(Resource {
+            key: ResourceKey::new(kind, "default", name),
+            labels: CompactMap::default(),
+            spec: spec.into(),
+            created: Stamp::default(),
+            modified: Stamp::default(),
+        })
+    }
+
+    fn tags(service: &str) -> BTreeMap<String, String> {
+        BTreeMap::from([(SERVICE.to_owned(), service.to_owned())])
+    }
+
+    fn proxy(name: &str, services: &[&str]) -> Arc<Resource> {
+        let inbound = services.iter().map(|service| Inbound {
+            tags: tags(service),
+            ..Inbound::default()
+        });
+        let networking = Networking {
+            inbound: inbound.collect(),
+            ..Networking::default()
+        };
+        let spec = proto::Dataplane {
+            networking: Some(networking),
+            ..proto::Dataplane::default()
+        };
+        resource("Dataplane", name, spec.encode_to_vec())
+    }
+
+    fn shown(entry: &SyncEntry) -> Vec<(String, i32)> {
+        let body = KumaResource::decode(entry.body()).unwrap();
+        let spec = body.spec.unwrap();
+        assert_eq!(spec.type_url, TYPE_URL);
+        let insight = Insight::decode(spec.value.as_slice()).unwrap();
+        let services = insight.services.into_iter();
+        services
+            .map(|(name, service)| {
+                assert!(service.dataplanes.is_some(), "{name}");
+                (name, service.service_type)
+            })
+            .collect()
+    }
+
+    #[test]
+    fn zones_of_kuma_know_every_service_of_a_mesh() {
+        let outside = proto::ExternalService {
+            tags: tags("ext"),
+            ..proto::ExternalService::default()
+        };
+        let all = [
+            proxy("a", &["blue", "blue", "green"]),
+            resource("ExternalService", "e", outside.encode_to_vec()),
+            resource("Mesh", "default", Vec::new()),
+        ];
+        let services = Services::of(Variant::Hashed, all.iter());
+        let [entry] = services.entries().try_into().unwrap();
+        // The name that Kuma gives it.
+        assert_eq!(&*entry.key.name, "all-services-default-wv4b46z9d8z49284");
+        let expected = [("blue", 0), ("ext", EXTERNAL), ("green", 0)];
+        assert_eq!(
+            shown(&entry),
+            expected.map(|(name, sort)| (name.to_owned(), sort))
+        );
+        let old = Services::of(Variant::Plain, all.iter()).entries();
+        assert_eq!(&*old[0].key.name, "all-services-default");
+    }
+
+    #[test]
+    fn only_a_service_that_comes_or_goes_is_news() {
+        let (one, two) = (proxy("a", &["blue"]), proxy("b", &["blue"]));
+        let mut services = Services::of(Variant::Hashed, [&one].into_iter());
+        let mut follow = |before: Option<&Arc<Resource>>, after: Option<&Arc<Resource>>| {
+            let change = (before.map(|it| &**it), after.map(|it| &**it));
+            services.follow([change].into_iter())
+        };
+        assert_eq!(follow(None, Some(&two)), Changes::default());
+        assert_eq!(follow(Some(&one), None), Changes::default());
+        let green = proxy("b", &["green"]);
+        let changes = follow(Some(&two), Some(&green));
+        assert_eq!(shown(&changes.upserts[0]), [("green".to_owned(), 0)]);
+        let gone = follow(Some(&green), None);
+        assert_eq!(gone.removals, [changes.upserts[0].key.clone()]);
+    }
+}

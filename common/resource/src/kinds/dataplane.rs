@@ -1,0 +1,116 @@
+//! Dataplane: a proxy of a zone, with the services it serves or the gateway it is.
+
+#[cfg(test)]
+mod tests;
+mod validate;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use torii_proto::kuma::mesh::v1alpha1::Dataplane as Spec;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
+
+use crate::kind::{
+    Access, AdmissionContext, ComputedLabels, Descriptor, Kind, Mode, Scope, SyncFlags,
+};
+use crate::meta::label;
+use crate::tags::{self, Tags};
+use crate::validation::address;
+use crate::violation::Violations;
+
+/// The kind `Dataplane`.
+#[derive(Clone, Copy, Debug)]
+pub struct Dataplane;
+
+impl Dataplane {
+    /// Port of Envoy's admin interface, on 127.0.0.1, when `networking.admin` names none.
+    pub const ADMIN_PORT: u32 = 9901;
+
+    /// Port of an inbound that stands for no service: the mark of Kuma's zones for a pod that nobody calls (mesh-traffic §0.1).
+    pub const NO_PORT: u32 = 49_151;
+
+    /// Tags of each inbound, then of the gateway, to be changed.
+    pub fn all_tags(networking: &mut Networking) -> impl Iterator<Item = &mut Tags> {
+        let inbounds = networking.inbound.iter_mut().map(|one| &mut one.tags);
+        let gateway = networking.gateway.iter_mut().map(|one| &mut one.tags);
+        inbounds.chain(gateway)
+    }
+
+    /// All values that a proxy has for each tag: those of its gateway and of every inbound.
+    pub fn tags(spec: &Spec) -> BTreeMap<&str, BTreeSet<&str>> {
+        let mut all: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+        let networking = spec.networking.iter();
+        let sets = networking.flat_map(|networking| {
+            let inbounds = networking.inbound.iter().map(|inbound| &inbound.tags);
+            inbounds.chain(networking.gateway.iter().map(|gateway| &gateway.tags))
+        });
+        for (key, value) in sets.flatten() {
+            all.entry(key).or_default().insert(value);
+        }
+        all
+    }
+}
+
+impl Kind for Dataplane {
+    type Spec = Spec;
+
+    const DESCRIPTOR: Descriptor = Descriptor {
+        name: "Dataplane",
+        plural: "dataplanes",
+        aliases: &[],
+        short_names: &["dp"],
+        scope: Scope::Mesh,
+        sync: SyncFlags::ZONE_TO_GLOBAL,
+        access: Access::Open,
+        message: "kuma.mesh.v1alpha1.Dataplane",
+        hashed: true,
+        namespaced: true,
+    };
+
+    /// The zone's tag (resources §3.14). An inbound with a `serviceProbe` counts as ready from the start, not as in Kuma:
+    /// where no proxy runs beside the application, nobody would ever say that it is.
+    fn set_defaults(spec: &mut Self::Spec, context: &AdmissionContext<'_>) {
+        let Some(networking) = &mut spec.networking else {
+            return;
+        };
+        if let Mode::Zone(zone) = context.mode {
+            for tags in Self::all_tags(networking) {
+                tags.insert(tags::ZONE.to_owned(), zone.clone());
+            }
+        }
+    }
+
+    fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        validate::check(spec)
+    }
+
+    fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        let mut violations = Violations::new();
+        let Some(networking) = &spec.networking else {
+            return violations;
+        };
+        if !networking.advertised_address.is_empty()
+            && let Some(reason) = address(&networking.advertised_address)
+        {
+            violations.add("networking.advertisedAddress", reason);
+        }
+        if let Some(redirection) = &networking.transparent_proxying {
+            validate::check_redirection(redirection, &mut violations);
+        }
+        if let Some(gateway) = &networking.gateway
+            && GatewayType::try_from(gateway.r#type).is_err()
+        {
+            violations.add("networking.gateway.type", "must be BUILTIN or DELEGATED");
+        }
+        violations
+    }
+
+    fn computed_labels(spec: &Self::Spec) -> ComputedLabels {
+        let gateway = spec
+            .networking
+            .as_ref()
+            .is_some_and(|networking| networking.gateway.is_some());
+        let proxy_type = if gateway { "gateway" } else { "sidecar" };
+        vec![(label::PROXY_TYPE, proxy_type.to_owned())]
+    }
+}

@@ -1,0 +1,33 @@
+//! ExternalService: something outside of every mesh that proxies reach under a name of a service.
+
+#[cfg(test)]
+mod tests;
+mod validate;
+
+use torii_proto::kuma::mesh::v1alpha1::ExternalService as Spec;
+
+use crate::kind::{AdmissionContext, Descriptor, Kind};
+use crate::violation::Violations;
+
+/// The kind `ExternalService`.
+#[derive(Clone, Copy, Debug)]
+pub struct ExternalService;
+
+impl Kind for ExternalService {
+    type Spec = Spec;
+
+    const DESCRIPTOR: Descriptor = Descriptor::policy(
+        "ExternalService",
+        "external-services",
+        &["external-service"],
+        "kuma.mesh.v1alpha1.ExternalService",
+    );
+
+    fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        validate::check(spec)
+    }
+
+    fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        validate::check_strict(spec)
+    }
+}

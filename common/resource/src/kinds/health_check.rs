@@ -1,0 +1,37 @@
+//! HealthCheck: how proxies probe the endpoints of a destination themselves.
+
+#[cfg(test)]
+mod tests;
+mod validate;
+mod validate_strict;
+
+use torii_proto::kuma::mesh::v1alpha1::HealthCheck as Spec;
+
+use crate::kind::{AdmissionContext, Descriptor, Kind};
+use crate::policy::connection_policy;
+use crate::violation::Violations;
+
+/// The kind `HealthCheck`.
+#[derive(Clone, Copy, Debug)]
+pub struct HealthCheck;
+
+impl Kind for HealthCheck {
+    type Spec = Spec;
+
+    const DESCRIPTOR: Descriptor = Descriptor::policy(
+        "HealthCheck",
+        "health-checks",
+        &["health-check", "healthchecks"],
+        "kuma.mesh.v1alpha1.HealthCheck",
+    );
+
+    fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        validate::check(spec)
+    }
+
+    fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        validate_strict::check(spec)
+    }
+}
+
+connection_policy!(HealthCheck governs Listener, Client);

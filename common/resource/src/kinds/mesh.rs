@@ -1,0 +1,57 @@
+//! Mesh: an isolated set of services, with its certificate authority and its backends for logs, metrics and traces.
+
+mod prometheus;
+#[cfg(test)]
+mod tests;
+mod validate;
+
+use torii_proto::kuma::mesh::v1alpha1::Mesh as Spec;
+
+use crate::kind::{Access, AdmissionContext, Descriptor, Kind, Scope, SyncFlags};
+use crate::mesh_ca;
+use crate::violation::Violations;
+
+pub(crate) use validate::check_metrics_backend;
+
+/// The kind `Mesh`.
+#[derive(Clone, Copy, Debug)]
+pub struct Mesh;
+
+impl Kind for Mesh {
+    type Spec = Spec;
+
+    const DESCRIPTOR: Descriptor = Descriptor {
+        name: "Mesh",
+        plural: "meshes",
+        aliases: &[],
+        short_names: &[],
+        scope: Scope::Global,
+        sync: SyncFlags::GLOBAL_TO_ZONE,
+        access: Access::Open,
+        message: "kuma.mesh.v1alpha1.Mesh",
+        hashed: false,
+        namespaced: false,
+    };
+
+    /// Prometheus backends get their defaults written out (resources §3.14).
+    fn set_defaults(spec: &mut Self::Spec, _context: &AdmissionContext<'_>) {
+        for backend in spec
+            .metrics
+            .iter_mut()
+            .flat_map(|metrics| &mut metrics.backends)
+        {
+            if backend.r#type == prometheus::TYPE {
+                prometheus::set_defaults(backend);
+            }
+        }
+    }
+
+    fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        validate::check(spec)
+    }
+
+    /// The second stage of Kuma's validation, as far as it needs no certificates.
+    fn validate_strict(spec: &Self::Spec, context: &AdmissionContext<'_>) -> Violations {
+        mesh_ca::check(context.name, spec)
+    }
+}

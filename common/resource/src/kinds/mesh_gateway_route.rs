@@ -1,0 +1,46 @@
+//! MeshGatewayRoute: what the listeners of a MeshGateway do with requests and connections.
+
+mod header;
+mod shadowed;
+#[cfg(test)]
+mod tests;
+mod validate;
+mod validate_strict;
+
+use torii_proto::kuma::mesh::v1alpha1::MeshGatewayRoute as Spec;
+
+use crate::kind::{Access, AdmissionContext, Descriptor, Kind, Scope, SyncFlags};
+use crate::violation::Violations;
+
+/// The kind `MeshGatewayRoute`.
+#[derive(Clone, Copy, Debug)]
+pub struct MeshGatewayRoute;
+
+impl Kind for MeshGatewayRoute {
+    type Spec = Spec;
+
+    const DESCRIPTOR: Descriptor = Descriptor {
+        name: "MeshGatewayRoute",
+        plural: "meshgatewayroutes",
+        aliases: &[],
+        short_names: &["mgr", "route"],
+        scope: Scope::Mesh,
+        sync: SyncFlags::GLOBAL_TO_ZONE,
+        access: Access::Open,
+        message: "kuma.mesh.v1alpha1.MeshGatewayRoute",
+        hashed: true,
+        namespaced: false,
+    };
+
+    fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        validate::check(spec)
+    }
+
+    fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        validate_strict::check(spec)
+    }
+
+    fn warnings(spec: &Self::Spec) -> Violations {
+        shadowed::check(spec)
+    }
+}

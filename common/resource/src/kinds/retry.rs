@@ -1,0 +1,33 @@
+//! Retry: when a request or a connection attempt that failed is made again.
+
+#[cfg(test)]
+mod tests;
+mod validate;
+mod validate_strict;
+
+use torii_proto::kuma::mesh::v1alpha1::Retry as Spec;
+
+use crate::kind::{AdmissionContext, Descriptor, Kind};
+use crate::policy::connection_policy;
+use crate::violation::Violations;
+
+/// The kind `Retry`.
+#[derive(Clone, Copy, Debug)]
+pub struct Retry;
+
+impl Kind for Retry {
+    type Spec = Spec;
+
+    const DESCRIPTOR: Descriptor =
+        Descriptor::policy("Retry", "retries", &[], "kuma.mesh.v1alpha1.Retry");
+
+    fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        validate::check(spec)
+    }
+
+    fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
+        validate_strict::check(spec)
+    }
+}
+
+connection_policy!(Retry governs Listener, Client);

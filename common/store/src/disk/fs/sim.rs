@@ -1,0 +1,308 @@
+//! A folder in memory that loses what was not synced: contents of files, and names.
+
+use std::collections::BTreeMap;
+use std::io::{self, SeekFrom};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use rand08::Rng;
+use rand08::rngs::SmallRng;
+
+use crate::disk::fs::{File, StoreDir};
+
+/// Contents of a file, under whatever names.
+#[derive(Debug, Default)]
+struct Inode {
+    visible: Vec<u8>,
+    durable: Vec<u8>,
+}
+
+/// A change of names.
+#[derive(Clone, Debug)]
+enum Naming {
+    Put(String, u64),
+    Remove(String),
+}
+
+#[derive(Debug, Default)]
+struct State {
+    inodes: BTreeMap<u64, Inode>,
+    visible: BTreeMap<String, u64>,
+    durable: BTreeMap<String, u64>,
+    pending: Vec<Naming>,
+    next: u64,
+    full: bool,
+}
+
+/// The folder itself; it outlives the processes that use it. A clone is another handle.
+#[derive(Clone, Debug)]
+pub(crate) struct SimDir {
+    state: Arc<Mutex<State>>,
+    random: Arc<Mutex<SmallRng>>,
+}
+
+/// An open file.
+#[derive(Debug)]
+pub(crate) struct SimFile {
+    folder: SimDir,
+    inode: u64,
+    position: u64,
+}
+
+impl State {
+    fn name(&mut self, naming: Naming) {
+        apply(&mut self.visible, &naming);
+        self.pending.push(naming);
+    }
+
+    fn find(&self, name: &str) -> io::Result<u64> {
+        let found = self.visible.get(name).copied();
+        found.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, name.to_owned()))
+    }
+}
+
+fn apply(names: &mut BTreeMap<String, u64>, naming: &Naming) {
+    match naming {
+        Naming::Put(name, inode) => drop(names.insert(name.clone(), *inode)),
+        Naming::Remove(name) => drop(names.remove(name)),
+    }
+}
+
+impl SimDir {
+    pub(crate) fn new(random: Arc<Mutex<SmallRng>>) -> Self {
+        Self {
+            state: Arc::default(),
+            random,
+        }
+    }
+
+    /// Power loss: some of the last changes of names are lost, and of the contents that were not synced any part.
+    pub(crate) fn crash(&self) {
+        let mut guard = self.state();
+        let state = &mut *guard;
+        let mut random = lock(&self.random);
+        let pending = std::mem::take(&mut state.pending);
+        let kept = random.gen_range(0..=pending.len());
+        for naming in pending.iter().take(kept) {
+            apply(&mut state.durable, naming);
+        }
+        state.visible = state.durable.clone();
+        for inode in state.inodes.values_mut() {
+            if inode.visible != inode.durable && random.gen_bool(0.5) {
+                let length = random.gen_range(0..=inode.visible.len());
+                inode.visible.truncate(length);
+                inode.durable = inode.visible.clone();
+            } else {
+                inode.visible = inode.durable.clone();
+            }
+        }
+        let named: Vec<u64> = state.durable.values().copied().collect();
+        state.inodes.retain(|number, _| named.contains(number));
+    }
+
+    /// Copies what a power loss would certainly leave.
+    pub(crate) fn after_power_loss(&self) -> Self {
+        let state = self.state();
+        let names = state.durable.clone();
+        // Removed files stay among the inodes as long as the process lives: it may have them open.
+        let inodes = names.values().filter_map(|number| {
+            let durable = state.inodes.get(number)?.durable.clone();
+            let visible = durable.clone();
+            Some((*number, Inode { visible, durable }))
+        });
+        let left = State {
+            inodes: inodes.collect(),
+            visible: names.clone(),
+            durable: names,
+            ..State::default()
+        };
+        Self {
+            state: Arc::new(Mutex::new(left)),
+            random: Arc::clone(&self.random),
+        }
+    }
+
+    /// Replaces everything by what another folder holds.
+    pub(crate) fn put_back(&self, image: &Self) {
+        let copy = image.after_power_loss();
+        let mut copied = copy.state();
+        let mut state = self.state();
+        // A process that is gone may still hold files of this one: its numbers are not used again.
+        let offset = state.next;
+        let moved = |names: &BTreeMap<String, u64>| {
+            let names = names.iter();
+            names
+                .map(|(name, inode)| (name.clone(), inode + offset))
+                .collect()
+        };
+        let inodes = std::mem::take(&mut copied.inodes);
+        *state = State {
+            next: offset + inodes.keys().next_back().map_or(0, |last| last + 1),
+            visible: moved(&copied.visible),
+            durable: moved(&copied.durable),
+            inodes: inodes
+                .into_iter()
+                .map(|(number, inode)| (number + offset, inode))
+                .collect(),
+            ..State::default()
+        };
+    }
+
+    /// Forgets everything: the folder was moved away.
+    pub(crate) fn wipe(&self) {
+        let next = self.state().next;
+        *self.state() = State {
+            next,
+            ..State::default()
+        };
+    }
+
+    pub(crate) fn set_full(&self, full: bool) {
+        self.state().full = full;
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+
+    fn file(&self, inode: u64) -> File {
+        File::Simulated(SimFile {
+            folder: self.clone(),
+            inode,
+            position: 0,
+        })
+    }
+}
+
+impl StoreDir for SimDir {
+    fn prepare(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn names(&self) -> io::Result<Vec<String>> {
+        Ok(self.state().visible.keys().cloned().collect())
+    }
+
+    fn create(&self, name: &str) -> io::Result<File> {
+        let mut state = self.state();
+        if state.full {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        let inode = state.next;
+        state.next += 1;
+        state.inodes.insert(inode, Inode::default());
+        state.name(Naming::Put(name.to_owned(), inode));
+        drop(state);
+        Ok(self.file(inode))
+    }
+
+    fn open(&self, name: &str) -> io::Result<File> {
+        let inode = self.state().find(name)?;
+        Ok(self.file(inode))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        let mut state = self.state();
+        let inode = state.find(from)?;
+        state.name(Naming::Put(to.to_owned(), inode));
+        state.name(Naming::Remove(from.to_owned()));
+        Ok(())
+    }
+
+    fn link(&self, from: &str, to: &str) -> io::Result<()> {
+        let mut state = self.state();
+        if state.visible.contains_key(to) {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+        let inode = state.find(from)?;
+        state.name(Naming::Put(to.to_owned(), inode));
+        Ok(())
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        let mut state = self.state();
+        state.find(name)?;
+        state.name(Naming::Remove(name.to_owned()));
+        Ok(())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        let mut guard = self.state();
+        let state = &mut *guard;
+        for naming in std::mem::take(&mut state.pending) {
+            apply(&mut state.durable, &naming);
+        }
+        Ok(())
+    }
+}
+
+impl SimFile {
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        self.inode(|inode| inode.durable = inode.visible.clone())
+    }
+
+    pub(crate) fn length(&self) -> io::Result<u64> {
+        self.inode(|inode| inode.visible.len() as u64)
+    }
+
+    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let position = self.position();
+        let read = self.inode(|inode| {
+            let rest = inode.visible.get(position..).unwrap_or(&[]);
+            let length = rest.len().min(buffer.len());
+            if let (Some(to), Some(from)) = (buffer.get_mut(..length), rest.get(..length)) {
+                to.copy_from_slice(from);
+            }
+            length
+        })?;
+        self.position += read as u64;
+        Ok(read)
+    }
+
+    pub(crate) fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.folder.state().full {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        let position = self.position();
+        self.inode(|inode| {
+            let end = position + bytes.len();
+            if inode.visible.len() < end {
+                inode.visible.resize(end, 0);
+            }
+            if let Some(to) = inode.visible.get_mut(position..end) {
+                to.copy_from_slice(bytes);
+            }
+        })?;
+        self.position += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    pub(crate) fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        let position = match to {
+            SeekFrom::Start(position) => Some(position),
+            SeekFrom::End(offset) => self.length()?.checked_add_signed(offset),
+            SeekFrom::Current(offset) => self.position.checked_add_signed(offset),
+        };
+        self.position = position.ok_or(io::ErrorKind::InvalidInput)?;
+        Ok(self.position)
+    }
+
+    pub(crate) fn stream_position(&self) -> io::Result<u64> {
+        Ok(self.position)
+    }
+
+    fn position(&self) -> usize {
+        usize::try_from(self.position).unwrap_or(usize::MAX)
+    }
+
+    fn inode<T>(&self, work: impl FnOnce(&mut Inode) -> T) -> io::Result<T> {
+        let mut state = self.folder.state();
+        let inode = state.inodes.get_mut(&self.inode);
+        inode
+            .map(work)
+            .ok_or_else(|| io::Error::other("the machine has crashed"))
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

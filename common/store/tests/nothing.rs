@@ -1,1 +1,0 @@
-//! Tests of `torii-store`, and no library.

@@ -1,0 +1,173 @@
+//! A server that says what a test tells it to. Tests only.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use http::{Request, Response, StatusCode};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpListener;
+use tokio_rustls::TlsAcceptor;
+
+/// Reply of the server to a request.
+#[derive(Clone, Debug)]
+pub enum StubReply {
+    /// Status and body.
+    Say(u16, String),
+    /// Closes the connection without an answer.
+    Cut,
+}
+
+impl StubReply {
+    pub fn say(status: u16, body: &str) -> Self {
+        Self::Say(status, body.to_owned())
+    }
+}
+
+/// A request as the server saw it.
+#[derive(Clone, Debug)]
+pub struct StubRequest {
+    pub method: String,
+    pub path: String,
+    pub headers: http::HeaderMap,
+    pub body: String,
+}
+
+/// A server with replies in store; the last one is given again and again.
+#[derive(Clone, Debug)]
+pub struct Fake {
+    pub address: SocketAddr,
+    /// PEM of the certificate; empty without TLS.
+    pub ca: String,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    replies: VecDeque<StubReply>,
+    seen: Vec<StubRequest>,
+}
+
+impl Fake {
+    /// Plain HTTP.
+    pub async fn http(replies: &[StubReply]) -> Self {
+        Self::start(replies, None, String::new()).await
+    }
+
+    /// TLS with a certificate for 127.0.0.1.
+    pub async fn https(replies: &[StubReply]) -> Self {
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
+        let key =
+            rustls::pki_types::PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
+        let config = rustls::ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(vec![made.cert.der().clone()], key)
+            .unwrap();
+        Self::start(
+            replies,
+            Some(TlsAcceptor::from(Arc::new(config))),
+            made.cert.pem(),
+        )
+        .await
+    }
+
+    async fn start(replies: &[StubReply], tls: Option<TlsAcceptor>, ca: String) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let fake = Self {
+            address: listener.local_addr().unwrap(),
+            ca,
+            state: Arc::new(Mutex::new(State {
+                replies: replies.to_vec().into(),
+                seen: Vec::new(),
+            })),
+        };
+        let server = fake.clone();
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let (server, tls) = (server.clone(), tls.clone());
+                tokio::spawn(async move {
+                    match tls {
+                        None => server.converse(stream).await,
+                        Some(tls) => {
+                            if let Ok(stream) = tls.accept(stream).await {
+                                server.converse(stream).await;
+                            }
+                        }
+                    }
+                });
+            }
+        });
+        fake
+    }
+
+    async fn converse(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
+        let server = self.clone();
+        let service = service_fn(move |request| {
+            let server = server.clone();
+            async move { server.answer(request).await }
+        });
+        let _ = auto::Builder::new(TokioExecutor::new())
+            .serve_connection(TokioIo::new(stream), service)
+            .await;
+    }
+
+    async fn answer(
+        &self,
+        request: Request<Incoming>,
+    ) -> Result<Response<Full<Bytes>>, std::io::Error> {
+        let (head, body) = request.into_parts();
+        let body = body
+            .collect()
+            .await
+            .map_err(std::io::Error::other)?
+            .to_bytes();
+        let mut state = self.state.lock().unwrap();
+        state.seen.push(StubRequest {
+            method: head.method.to_string(),
+            path: head.uri.to_string(),
+            headers: head.headers,
+            body: String::from_utf8(body.to_vec()).unwrap(),
+        });
+        let reply = if state.replies.len() > 1 {
+            state.replies.pop_front().unwrap()
+        } else {
+            state.replies[0].clone()
+        };
+        match reply {
+            // An error of the service closes the connection.
+            StubReply::Cut => Err(std::io::Error::other("cut")),
+            StubReply::Say(status, body) => {
+                let mut response = Response::new(Full::new(Bytes::from(body)));
+                *response.status_mut() = StatusCode::from_u16(status).unwrap();
+                Ok::<_, Infallible>(response).map_err(|error| match error {})
+            }
+        }
+    }
+
+    /// Returns all requests so far.
+    pub fn seen(&self) -> Vec<StubRequest> {
+        self.state.lock().unwrap().seen.clone()
+    }
+
+    /// `https://127.0.0.1:PORT` or `http://…`.
+    pub fn url(&self) -> String {
+        let scheme = if self.ca.is_empty() { "http" } else { "https" };
+        format!("{scheme}://{}", self.address)
+    }
+}
+
+/// An address where nobody listens.
+pub async fn nobody() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    format!("http://{}", listener.local_addr().unwrap())
+}

@@ -1,0 +1,133 @@
+//! HTTP server that returns a fixed message: the backend for the demo, tests and benchmarks.
+
+use std::convert::Infallible;
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, Request, Response};
+use http_body_util::Full;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto;
+use tokio::net::{TcpListener, TcpStream};
+
+/// Answer to every request.
+#[derive(Clone, Debug)]
+pub struct AppAnswer {
+    /// Response body.
+    pub words: Bytes,
+    /// Whether to append the request line and headers to the body.
+    pub echo: bool,
+}
+
+/// Serves HTTP/1.1 and HTTP/2 on `listener` until the future is dropped.
+pub async fn serve(listener: TcpListener, answer: AppAnswer) -> Infallible {
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => {
+                tokio::spawn(converse(stream, answer.clone()));
+            }
+            // The client is gone again, or there are no more file descriptors: others may fare better.
+            Err(error) => {
+                eprintln!("failed to accept a connection: {error}");
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        }
+    }
+}
+
+async fn converse(stream: TcpStream, answer: AppAnswer) {
+    // An answer goes out at once, for those who measure.
+    let _ = stream.set_nodelay(true);
+    let service = service_fn(move |request| {
+        let response = answer.to(&request);
+        async move { Ok::<_, Infallible>(response) }
+    });
+    // A client that goes away is no event.
+    let _ = auto::Builder::new(TokioExecutor::new())
+        .serve_connection(TokioIo::new(stream), service)
+        .await;
+}
+
+impl AppAnswer {
+    fn to<B>(&self, request: &Request<B>) -> Response<Full<Bytes>> {
+        let body = match self.echo {
+            false => self.words.clone(),
+            true => [&self.words[..], head(request).as_bytes()].concat().into(),
+        };
+        let mut response = Response::new(Full::new(body));
+        let plain = HeaderValue::from_static("text/plain; charset=utf-8");
+        response.headers_mut().insert(CONTENT_TYPE, plain);
+        response
+    }
+}
+
+/// Method, target, version and headers, as HTTP/1.1 has them: HTTP/2 has the host in the target.
+fn head<B>(request: &Request<B>) -> String {
+    let target = request
+        .uri()
+        .path_and_query()
+        .map_or("*", |path| path.as_str());
+    let mut text = format!("{} {target} {:?}\n", request.method(), request.version());
+    // Writing to a string cannot fail.
+    if let Some(host) = request.uri().authority() {
+        let _ = writeln!(text, "host: {host}");
+    }
+    for (name, value) in request.headers() {
+        let _ = writeln!(
+            text,
+            "{name}: {}",
+            String::from_utf8_lossy(value.as_bytes())
+        );
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn one_connection_carries_several_requests() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let answer = AppAnswer {
+            words: Bytes::from_static(b"east\n"),
+            echo: false,
+        };
+        let server = tokio::spawn(serve(listener, answer));
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        for _ in 0..2 {
+            stream
+                .write_all(b"GET /x HTTP/1.1\r\nHost: a\r\n\r\n")
+                .await
+                .unwrap();
+            let mut answer = String::new();
+            while !answer.ends_with("\r\n\r\neast\n") {
+                let mut buffer = [0; 1024];
+                let read = stream.read(&mut buffer).await.unwrap();
+                assert!(read > 0, "{answer}");
+                answer.push_str(std::str::from_utf8(&buffer[..read]).unwrap());
+            }
+            assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
+        }
+        server.abort();
+    }
+
+    #[test]
+    fn an_echo_says_what_was_asked_whatever_the_version_of_http() {
+        let request = Request::post("http://a.example.com/x?y=1")
+            .version(http::Version::HTTP_2)
+            .header("te", "trailers")
+            .body(())
+            .unwrap();
+        assert_eq!(
+            head(&request),
+            "POST /x?y=1 HTTP/2.0\nhost: a.example.com\nte: trailers\n"
+        );
+    }
+}

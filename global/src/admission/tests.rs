@@ -1,0 +1,366 @@
+//! Additions of the global to a request with one resource, and its refusals.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use prost::Message as _;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use torii_api::{AdmissionHooks as _, PlannedWrite, Problem, ProjectedState};
+use torii_proto::kuma::system::v1alpha1 as system;
+use torii_proto::torii::status::v1::NodeStatus;
+use torii_resource::format::universal;
+use torii_resource::kinds::Secret;
+use torii_resource::{Mode, Resource, ResourceKey, Revision, Stamp, admit};
+use torii_runtime::clock;
+use torii_store::{Change, Membership, Node, Op, Proposal, Store, View, node_id};
+
+use super::GlobalAdmissionHooks;
+use crate::status::aggregate::Connection;
+use crate::status::gossip::SharedStatus;
+
+/// A resource as the door hands it on.
+fn resource(yaml: &str) -> Resource {
+    let documents = universal::parse(yaml, "test.yaml").unwrap();
+    let parsed = documents.into_iter().next().unwrap().resource;
+    let admitted = admit(&parsed, None, &Mode::Global).unwrap();
+    Resource {
+        key: parsed.key,
+        labels: admitted.labels,
+        spec: admitted.spec,
+        created: Stamp::default(),
+        modified: Stamp::default(),
+    }
+}
+
+fn global() -> (GlobalAdmissionHooks, SharedStatus) {
+    global_of(&["n1"])
+}
+
+/// The first of these nodes.
+fn global_of(nodes: &[&str]) -> (GlobalAdmissionHooks, SharedStatus) {
+    let shared = SharedStatus::new(nodes[0], CancellationToken::new());
+    let node = |name: &&str| Node {
+        id: node_id(name),
+        name: (*name).to_owned(),
+        address: String::new(),
+        voter: true,
+    };
+    let members = Membership {
+        nodes: nodes.iter().map(node).collect(),
+        ..Membership::default()
+    };
+    let members = watch::Sender::new(members).subscribe();
+    (GlobalAdmissionHooks::new(shared.clone(), members), shared)
+}
+
+/// Returns what goes with the write of `resource` where the `others` are.
+fn write(
+    resource: &Resource,
+    stored: Option<&Resource>,
+    others: &[Resource],
+) -> Result<Vec<Change>, Problem> {
+    let view = View::default();
+    let state = others
+        .iter()
+        .chain([resource])
+        .map(|one| (&one.key, Some(&*one.spec)));
+    let after = ProjectedState::new(&view, state);
+    let write = PlannedWrite {
+        resource,
+        stored,
+        after: &after,
+    };
+    global().0.companions(&write)
+}
+
+fn names(changes: &[Change]) -> BTreeSet<String> {
+    changes
+        .iter()
+        .map(|change| change.key.to_string())
+        .collect()
+}
+
+const MESH: &str = "type: Mesh\nname: m\n";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_mesh_gets_a_signing_key_and_its_default_policies() {
+    let mesh = resource(MESH);
+    let all = write(&mesh, None, &[]).unwrap();
+    assert_eq!(
+        names(&all),
+        [
+            "CircuitBreaker m/circuit-breaker-all-m",
+            "Retry m/retry-all-m",
+            "Secret m/dataplane-token-signing-key-m-1",
+            "Timeout m/timeout-all-m",
+            "TrafficPermission m/allow-all-m",
+            "TrafficRoute m/route-all-m",
+        ]
+        .map(str::to_owned)
+        .into()
+    );
+    assert!(write(&mesh, Some(&mesh), &[]).unwrap().is_empty(), "update");
+    // Else a policy that comes in one file with its mesh would be as old, and the first by name would count.
+    let timeout = all.iter().find(|one| one.key.kind.as_str() == "Timeout");
+    let Op::Put { created, .. } = &timeout.unwrap().op else {
+        panic!("{all:?}")
+    };
+    assert_eq!(created.unwrap().revision, Revision(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_exists_or_is_not_wanted_is_left_out_but_never_the_key() {
+    let mesh = resource(&format!("{MESH}skipCreatingInitialPolicies: [Timeout]"));
+    let permission = resource(
+        "type: TrafficPermission\nname: allow-all-m\nmesh: m\nsources: [{match: {kuma.io/service: a}}]\ndestinations: [{match: {kuma.io/service: b}}]",
+    );
+    let some = names(&write(&mesh, None, &[permission]).unwrap());
+    assert_eq!(some.len(), 4);
+    assert!(!some.contains("Timeout m/timeout-all-m"));
+    assert!(!some.contains("TrafficPermission m/allow-all-m"));
+    let none = resource(&format!("{MESH}skipCreatingInitialPolicies: ['*']"));
+    assert_eq!(
+        names(&write(&none, None, &[]).unwrap()),
+        ["Secret m/dataplane-token-signing-key-m-1".to_owned()].into()
+    );
+}
+
+/// The first start makes a mesh that lets everybody in; one that is imported over it must not stay so (M1).
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mesh_that_wants_no_default_policies_loses_those_that_are_as_they_were_made() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::open(torii_store::StoreConfig::single("n", folder.path()), None)
+        .await
+        .unwrap();
+    let commit = async |changes: Vec<Change>| {
+        let proposal = Proposal {
+            changes,
+            ..Proposal::default()
+        };
+        store.propose(proposal).await.unwrap();
+    };
+    let mesh = resource(MESH);
+    commit(write(&mesh, None, &[]).unwrap()).await;
+    let permission = resource(
+        "type: TrafficPermission\nname: allow-all-m\nmesh: m\nsources: [{match: {kuma.io/service: a}}]\ndestinations: [{match: {kuma.io/service: b}}]",
+    );
+    let key = permission.key.clone();
+
+    let removed = |view: &View, before: &Resource, skip: &str| {
+        let imported = resource(&format!("{MESH}skipCreatingInitialPolicies: [{skip}]"));
+        let after = ProjectedState::new(view, [(&imported.key, Some(&*imported.spec))]);
+        let write = PlannedWrite {
+            resource: &imported,
+            stored: Some(before),
+            after: &after,
+        };
+        let changes = global().0.companions(&write).unwrap();
+        assert!(changes.iter().all(|change| change.op == Op::Delete));
+        names(&changes)
+    };
+    assert_eq!(removed(&store.view(), &mesh, "'*'").len(), 5);
+    assert_eq!(
+        removed(&store.view(), &mesh, "Timeout"),
+        ["Timeout m/timeout-all-m".to_owned()].into()
+    );
+    let wanted_none = resource(&format!("{MESH}skipCreatingInitialPolicies: ['*']"));
+    assert!(
+        removed(&store.view(), &wanted_none, "'*'").is_empty(),
+        "no news"
+    );
+
+    let stored = store.view().get(&key).cloned().unwrap();
+    commit(vec![
+        torii_api::resources::system_change::copy(permission, Some(&stored)).unwrap(),
+    ])
+    .await;
+    let others = removed(&store.view(), &mesh, "'*'");
+    assert!(
+        others.len() == 4 && !others.contains(&key.to_string()),
+        "a user changed it"
+    );
+    store.shutdown().await;
+}
+
+#[test]
+fn a_zone_is_not_removed_while_it_is_connected() {
+    let (global, shared) = global();
+    let view = View::default();
+    let key = ResourceKey::new("Zone", "", "east");
+    let remove = || global.before_delete(&key, &ProjectedState::new(&view, []));
+    assert!(remove().is_ok(), "never heard of");
+    let connection = Connection {
+        number: 1,
+        kind: "torii",
+        ..Connection::default()
+    };
+    shared.connected("east", connection);
+    let problem = remove().unwrap_err();
+    assert_eq!(problem.status, 400);
+    assert_eq!(problem.parameters[0].field, "zone");
+    shared.disconnected("east", 1, "");
+    assert!(remove().is_ok());
+}
+
+#[test]
+fn a_zone_is_not_removed_while_it_may_be_connected_to_a_node_that_is_not_heard_of() {
+    let (global, shared) = global_of(&["n1", "n2"]);
+    let view = View::default();
+    let key = ResourceKey::new("Zone", "", "east");
+    let remove = || global.before_delete(&key, &ProjectedState::new(&view, []));
+    let problem = remove().unwrap_err();
+    assert_eq!(problem.status, 503, "another node is asked");
+    assert!(problem.detail.contains("n2"), "{}", problem.detail);
+
+    shared.told(NodeStatus {
+        node: "n2".to_owned(),
+        full: true,
+        zones: Vec::new(),
+    });
+    assert!(remove().is_ok(), "nobody has heard of it");
+}
+
+const BUILTIN: &str = "mtls: {enabledBackend: ca-1, backends: [{name: ca-1, type: builtin}]}\nskipCreatingInitialPolicies: ['*']";
+
+fn secret(change: &Change) -> (String, Vec<u8>) {
+    let Op::Put { spec, .. } = &change.op else {
+        panic!("{change:?}")
+    };
+    let secret = system::Secret::decode(spec.clone()).unwrap();
+    (change.key.name.clone(), secret.data.unwrap())
+}
+
+fn secret_resource(name: &str, data: &[u8]) -> Resource {
+    let spec = system::Secret {
+        data: Some(data.to_vec()),
+    };
+    Resource::new::<Secret>("m", name, &spec)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mesh_with_a_builtin_authority_gets_it_when_it_is_missing() {
+    let plain = resource(MESH);
+    let mesh = resource(&format!("{MESH}{BUILTIN}"));
+    let made = write(&mesh, Some(&plain), &[]).unwrap();
+    let [(certificate_name, certificate), (key_name, key)] = [&made[0], &made[1]].map(secret);
+    assert_eq!(made.len(), 2, "an update makes no policies");
+    assert_eq!(certificate_name, "m.ca-builtin-cert-ca-1");
+    assert_eq!(key_name, "m.ca-builtin-key-ca-1");
+    assert!(torii_auth::mesh_ca::problems(&certificate, &key).is_empty());
+
+    let certificate = secret_resource(&certificate_name, &certificate);
+    let key = secret_resource(&key_name, &key);
+    let both = [certificate, key];
+    assert!(write(&mesh, Some(&plain), &both).unwrap().is_empty());
+    let half = write(&mesh, Some(&plain), &both[..1]).unwrap_err();
+    assert_eq!(half.parameters[0].field, "mtls.backends[0].conf");
+    assert_eq!(write(&mesh, None, &both).unwrap().len(), 1, "a signing key");
+}
+
+#[test]
+fn the_authority_of_a_mesh_changes_only_while_mtls_is_off() {
+    let with = |backend: &str| {
+        resource(&format!(
+            "{MESH}mtls: {{enabledBackend: {backend}, backends: [{{name: {backend}, type: provided, conf: {{cert: \
+             {{secret: c}}, key: {{secret: k}}}}}}]}}"
+        ))
+    };
+    let problem = write(&with("b"), Some(&with("a")), &[]).unwrap_err();
+    assert_eq!(problem.parameters.len(), 1);
+    assert_eq!(problem.parameters[0].field, "mtls.enabledBackend");
+    // The other refusals are about the certificate that is not there.
+    let problem = write(&with("b"), Some(&resource(MESH)), &[]).unwrap_err();
+    let fields: Vec<_> = problem.parameters.iter().map(|one| &one.field).collect();
+    assert_eq!(
+        fields,
+        ["mtls.backends[0].conf.cert", "mtls.backends[0].conf.key"]
+    );
+    assert!(problem.parameters[0].reason.contains("Secret m/c"));
+}
+
+#[test]
+fn a_provided_authority_must_be_one() {
+    let mesh = resource(&format!(
+        "{MESH}mtls: {{backends: [{{name: a, type: provided, conf: {{cert: {{secret: c}}, key: {{secret: k}}}}}}]}}"
+    ));
+    let pair = torii_auth::mesh_ca::make("m", 2048, Duration::from_secs(3600), clock::now());
+    let pair = pair.unwrap();
+    let secrets = |certificate: &str, key: &str| {
+        [
+            secret_resource("c", certificate.as_bytes()),
+            secret_resource("k", key.as_bytes()),
+        ]
+    };
+    let good = secrets(&pair.certificate_pem, &pair.key_pem);
+    assert!(write(&mesh, Some(&mesh), &good).unwrap().is_empty());
+    let other = torii_auth::tls::Ca::generate("other", clock::now()).unwrap();
+    for (bad, field) in [
+        (secrets("x", &pair.key_pem), "cert"),
+        (secrets(&pair.certificate_pem, "x"), "key"),
+        (secrets(&pair.certificate_pem, &other.key_pem()), "cert"),
+    ] {
+        let problem = write(&mesh, Some(&mesh), &bad).unwrap_err();
+        assert_eq!(
+            problem.parameters[0].field,
+            format!("mtls.backends[0].conf.{field}")
+        );
+    }
+}
+
+#[test]
+fn the_secrets_of_an_authority_stay_while_their_mesh_needs_them() {
+    let (global, _) = global();
+    let view = View::default();
+    let mesh = resource(&format!("{MESH}{BUILTIN}"));
+    let remove = |name: &str, mesh: Option<&Resource>| {
+        let key = ResourceKey::new("Secret", "m", name);
+        let after = ProjectedState::new(&view, mesh.map(|mesh| (&mesh.key, Some(&*mesh.spec))));
+        global.before_delete(&key, &after)
+    };
+    let problem = remove("m.ca-builtin-key-ca-1", Some(&mesh)).unwrap_err();
+    assert_eq!(problem.parameters[0].field, "name");
+    assert_eq!(
+        problem.parameters[0].reason,
+        "The secret \"m.ca-builtin-key-ca-1\" that you are trying to remove is currently in use in Mesh \"m\" in mTLS \
+         backend \"ca-1\". Please remove the reference from the \"ca-1\" backend before removing the secret."
+    );
+    assert!(remove("m.ca-builtin-key-ca-2", Some(&mesh)).is_ok());
+    assert!(remove("m.ca-builtin-key-ca-1", None).is_ok());
+}
+
+#[test]
+fn a_limit_for_instances_of_an_external_service_is_refused_whichever_comes_last() {
+    let external = resource(
+        "type: ExternalService\nname: e\nmesh: m\nnetworking: {address: 'a.com:80'}\ntags: {kuma.io/service: ext}",
+    );
+    let limit = |tags: &str| {
+        resource(&format!(
+            "type: RateLimit\nname: l\nmesh: m\nsources: [{{match: {{kuma.io/service: '*'}}}}]\ndestinations: [{{match: \
+             {{{tags}}}}}]\nconf: {{http: {{requests: 1, interval: 1s}}}}"
+        ))
+    };
+    for (tags, excluded) in [
+        ("kuma.io/service: ext, version: '1'", true),
+        ("kuma.io/service: '*', version: '1'", true),
+        ("kuma.io/service: other, version: '1'", false),
+        ("kuma.io/service: ext", false),
+    ] {
+        let limit = limit(tags);
+        for (last, first, field) in [
+            (&external, &limit, "externalservice"),
+            (&limit, &external, "ratelimit"),
+        ] {
+            let written = write(last, None, std::slice::from_ref(first));
+            let field = excluded.then(|| field.to_owned());
+            let refused = written
+                .err()
+                .map(|problem| problem.parameters[0].field.clone());
+            assert_eq!(refused, field, "{tags}");
+        }
+    }
+    let mut elsewhere = limit("kuma.io/service: ext, version: '1'");
+    elsewhere.key.mesh = "other".to_owned();
+    assert!(write(&external, None, &[elsewhere]).is_ok());
+}

@@ -1,9 +1,0 @@
-//! The container in which a pod has its proxy: a gateway, or one beside an application. PURE.
-
-mod container;
-mod words;
-
-pub(crate) use container::{
-    CA, IDENTITY, ProxyContainer, READINESS_PORT, STOP, TOKEN, USER, field, mount,
-};
-pub(crate) use words::ProxyWords;

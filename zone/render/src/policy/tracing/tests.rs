@@ -1,0 +1,232 @@
+//! Rows of policies §4.11 and gateway-xds §8.3.
+
+use prost_types::value::Kind;
+use prost_types::{Struct, Value};
+use serde_json::json;
+
+use torii_proto::descriptor;
+
+use super::*;
+use crate::policy::envoy_validate;
+
+fn backend(r#type: &str, conf: &[(&str, Kind)]) -> TracingBackend {
+    let fields = conf.iter().map(|(key, kind)| {
+        let value = Value {
+            kind: Some(kind.clone()),
+        };
+        ((*key).to_owned(), value)
+    });
+    TracingBackend {
+        name: "main.one".to_owned(),
+        sampling: None,
+        r#type: r#type.to_owned(),
+        conf: Some(Struct {
+            fields: fields.collect(),
+        }),
+    }
+}
+
+fn text(text: &str) -> Kind {
+    Kind::StringValue(text.to_owned())
+}
+
+fn zipkin_at(url: &str) -> TracingBackend {
+    backend("zipkin", &[("url", text(url))])
+}
+
+fn json<M: prost::Message + prost::Name>(message: &M) -> serde_json::Value {
+    descriptor::to_json(&M::full_name(), &message.encode_to_vec()).unwrap()
+}
+
+#[test]
+fn zipkin_gets_every_setting_and_an_upstream_span() {
+    let mut backend = backend(
+        "zipkin",
+        &[
+            ("url", text("http://zipkin.example.com:9411/api/v2/spans")),
+            ("traceId128bit", Kind::BoolValue(true)),
+            ("apiVersion", text("httpProto")),
+            ("sharedSpanContext", Kind::BoolValue(false)),
+        ],
+    );
+    backend.sampling = Some(12.5);
+    assert_eq!(
+        json(&tracing(&backend, "edge").unwrap()),
+        json!({
+            "overallSampling": { "value": 12.5 },
+            "spawnUpstreamSpan": true,
+            "provider": {
+                "name": "envoy.tracers.zipkin",
+                "typedConfig": {
+                    "@type": "type.googleapis.com/envoy.config.trace.v3.ZipkinConfig",
+                    "collectorCluster": "tracing:main.one",
+                    "collectorEndpoint": "/api/v2/spans",
+                    "collectorHostname": "zipkin.example.com:9411",
+                    "collectorEndpointVersion": "HTTP_PROTO",
+                    "traceId128bit": true,
+                    "sharedSpanContext": false,
+                },
+            },
+        })
+    );
+}
+
+#[test]
+fn a_sampling_of_nothing_is_said_and_none_is_left_out() {
+    let mut backend = zipkin_at("http://z:9411/s");
+    assert_eq!(tracing(&backend, "edge").unwrap().overall_sampling, None);
+    backend.sampling = Some(0.0);
+    let sampling = tracing(&backend, "edge").unwrap().overall_sampling;
+    assert_eq!(sampling.map(|share| share.value), Some(0.0));
+    backend.sampling = Some(f64::NAN);
+    assert!(tracing(&backend, "edge").is_err());
+}
+
+#[test]
+fn every_other_version_of_the_api_is_json() {
+    for version in ["", "httpJson", "httpJsonV1"] {
+        let conf = [
+            ("url", text("http://z:9411/s")),
+            ("apiVersion", text(version)),
+        ];
+        let tracing = json(&tracing(&backend("zipkin", &conf), "edge").unwrap());
+        let config = &tracing["provider"]["typedConfig"];
+        assert_eq!(config["collectorEndpointVersion"], "HTTP_JSON");
+    }
+}
+
+#[test]
+fn a_plain_cluster_resolves_the_collectors_name() {
+    assert_eq!(
+        json(&cluster(&zipkin_at("http://zipkin.example.com:9411/s?a=b")).unwrap()),
+        json!({
+            "name": "tracing:main.one",
+            "altStatName": "tracing_main_one",
+            "type": "STRICT_DNS",
+            "dnsLookupFamily": "V4_PREFERRED",
+            "connectTimeout": "10s",
+            "loadAssignment": {
+                "clusterName": "tracing:main.one",
+                "endpoints": [{ "lbEndpoints": [{ "endpoint": { "address": { "socketAddress": {
+                    "address": "zipkin.example.com", "portValue": 9411,
+                } } } }] }],
+            },
+        })
+    );
+}
+
+#[test]
+fn https_gives_tls_with_the_collectors_name() {
+    let secure = json(&cluster(&zipkin_at("https://zipkin.example.com:443/s")).unwrap());
+    assert_eq!(
+        secure["transportSocket"],
+        json!({
+            "name": "envoy.transport_sockets.tls",
+            "typedConfig": {
+                "@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext",
+                "sni": "zipkin.example.com",
+                "allowRenegotiation": true,
+            },
+        })
+    );
+}
+
+#[test]
+fn an_ip_address_needs_no_dns_and_is_no_server_name() {
+    let six = cluster(&zipkin_at("https://[fd00::1]:9411/s")).unwrap();
+    let json = json(&six);
+    assert_eq!(json["type"], "STATIC");
+    assert_eq!(json["dnsLookupFamily"], serde_json::Value::Null);
+    assert_eq!(
+        json["transportSocket"]["typedConfig"]["sni"],
+        serde_json::Value::Null
+    );
+    let endpoint = &json["loadAssignment"]["endpoints"][0]["lbEndpoints"][0]["endpoint"];
+    assert_eq!(endpoint["address"]["socketAddress"]["address"], "fd00::1");
+}
+
+#[test]
+fn credentials_of_the_url_go_nowhere() {
+    let backend = zipkin_at("http://user:secret@z:9411/s");
+    let said = format!(
+        "{:?}{:?}",
+        json(&tracing(&backend, "edge").unwrap()),
+        json(&cluster(&backend).unwrap())
+    );
+    assert!(!said.contains("secret"), "{said}");
+}
+
+#[test]
+fn datadog_gets_the_gateways_service_whether_split_or_not() {
+    for split in [false, true] {
+        let backend = backend(
+            "datadog",
+            &[
+                ("address", text("10.0.0.9")),
+                ("port", Kind::NumberValue(8126.0)),
+                ("splitService", Kind::BoolValue(split)),
+            ],
+        );
+        assert_eq!(
+            json(&tracing(&backend, "edge").unwrap())["provider"],
+            json!({
+                "name": "envoy.tracers.datadog",
+                "typedConfig": {
+                    "@type": "type.googleapis.com/envoy.config.trace.v3.DatadogConfig",
+                    "collectorCluster": "tracing:main.one",
+                    "serviceName": "edge",
+                },
+            })
+        );
+        assert!(cluster(&backend).is_ok());
+    }
+}
+
+#[test]
+fn wrong_settings_are_faults_with_their_field() {
+    for (backend, field) in [
+        (backend("smoke", &[]), "type"),
+        (backend("zipkin", &[]), "conf.url"),
+        (zipkin_at("zipkin:9411/s"), "conf.url"),
+        (zipkin_at("http://z/s"), "conf.url"),
+        (zipkin_at("http://z:0/s"), "conf.url"),
+        (zipkin_at("http://z:9411"), "conf.url"),
+        (zipkin_at("http://:9411/s"), "conf.url"),
+        (zipkin_at("http://[z]:9411/s"), "conf.url"),
+        (zipkin_at("http://z:9411/a b"), "conf.url"),
+        (
+            backend("zipkin", &[("url", Kind::BoolValue(true))]),
+            "conf.url",
+        ),
+        (
+            backend("datadog", &[("port", Kind::NumberValue(1.0))]),
+            "conf.address",
+        ),
+        (backend("datadog", &[("address", text("d"))]), "conf.port"),
+    ] {
+        let reason = tracing(&backend, "edge").unwrap_err();
+        assert!(reason.starts_with(field), "{reason}");
+        assert_eq!(cluster(&backend).unwrap_err(), reason);
+    }
+}
+
+#[test]
+fn envoy_takes_every_tracer_and_its_cluster() {
+    let mut zipkin = zipkin_at("https://[fd00::1]:9411/s?a=b");
+    zipkin.sampling = Some(0.0);
+    let named = zipkin_at("http://127.0.0.1:9411/api/v2/spans");
+    let datadog = backend(
+        "datadog",
+        &[
+            ("address", text("127.0.0.1")),
+            ("port", Kind::NumberValue(8126.0)),
+        ],
+    );
+    for backend in [zipkin, named, datadog] {
+        let tracing = json(&tracing(&backend, "edge").unwrap());
+        envoy_validate::assert_accepted(
+            &[envoy_validate::http_listener(json!({ "tracing": tracing }))],
+            &[json(&cluster(&backend).unwrap())],
+        );
+    }
+}

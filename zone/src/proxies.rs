@@ -1,0 +1,14 @@
+//! Proxy lifecycle: bootstrap, authentication, registration and deregistration.
+
+pub(crate) mod admission;
+pub(crate) mod attestation;
+pub(crate) mod authn;
+pub(crate) mod aux_stream;
+pub(crate) mod bootstrap;
+pub(crate) mod grace_period;
+pub(crate) mod instance_id;
+pub(crate) mod inventory;
+pub(crate) mod name_conflicts;
+pub(crate) mod registration;
+pub(crate) mod report;
+pub(crate) mod unready;
